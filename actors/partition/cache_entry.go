@@ -113,6 +113,22 @@ func (e *entry) accepts() bool {
 	return e.phase == active && e.save != awaitingAcks && e.save != capturing
 }
 
+// takesNewInput reports whether an input that arrives now can be sent at once. During an erasure it cannot.
+func (e *entry) takesNewInput() bool { return e.accepts() && e.erasure == nil }
+
+// erasedBy reports whether the user is being erased at or before a sequence of the log.
+func (e *entry) erasedBy(seq uint64) bool { return e.erasure != nil && e.erasure.at.seq <= seq }
+
+// takeDelivered removes and returns the oldest input that was sent to the actor.
+func (e *entry) takeDelivered() delivery {
+	d := e.delivered[0]
+	e.delivered = e.delivered[1:]
+	if len(e.delivered) == 0 {
+		e.delivered = nil
+	}
+	return d
+}
+
 // canDefer reports whether a rule change may be deferred for this user: the actor is active, and has no
 // pending work that must follow the change.
 func (e *entry) canDefer() bool {

@@ -1,10 +1,13 @@
 package partition
 
-import (
-	"slices"
+import "github.com/usher-audiences/usher/rules/membership"
 
-	"github.com/usher-audiences/usher/rules/membership"
-)
+// A save has four steps:
+//
+//  1. requestSave holds the user's further inputs.
+//  2. capture asks the actor for its state, once the user's transitions are acknowledged.
+//  3. onCaptured builds the snapshot, and resumes the inputs. write stores it with compare-and-set.
+//  4. onSnapshotSaved ends the save. After a refusal, compare decides whether to write again.
 
 // requestSave starts to save an active user, unless a save is in progress. Inputs are held until the state is
 // captured.
@@ -20,7 +23,11 @@ func (uc *userCache) requestSave(e *entry) {
 // capture asks for the user's state once none of their transitions is unacknowledged (rule 4). It does not
 // wait for transfers, so another partition's log cannot block the user.
 func (uc *userCache) capture(e *entry) {
-	if !e.acked() && (!uc.m.without(RuleQuiet) || len(e.delivered) > 0) {
+	ready := e.acked()
+	if uc.m.without(RuleQuiet) {
+		ready = len(e.delivered) == 0
+	}
+	if !ready {
 		return
 	}
 	e.save = capturing
@@ -34,29 +41,41 @@ func (uc *userCache) onCaptured(in Captured) {
 	if e == nil || e.save != capturing {
 		return
 	}
+	e.writing = uc.snapshotOf(e, &in)
+	e.dirty = false
+	uc.m.timers.postpone(e, in.Next) // the deadlines before it have no output
+	uc.m.reconciler.onCaptured(e, &in)
+
+	e.captures++
+	e.capturedTransfers = e.transfers
+	e.save = awaitingTransfers
+	if e.transfers == 0 {
+		uc.writeCaptured(e)
+	}
+	uc.sendHeld(e)
+}
+
+// snapshotOf combines a captured state with the user's membership records.
+func (uc *userCache) snapshotOf(e *entry, in *Captured) *Snapshot {
 	s := &Snapshot{
+		State: in.State, Trail: in.Trail,
 		AppliedAt: in.AppliedAt, AppliedSeq: in.AppliedSeq,
-		Next: in.Next, Silent: in.Silent, Revision: in.Revision, Evaluation: uc.m.cfg.Evaluation,
-		State: in.State, Trail: in.Trail, Losses: uc.m.publisher.losses, Life: uc.m.life,
+		Next: in.Next, Silent: in.Silent,
+		Revision: in.Revision, Evaluation: uc.m.cfg.Evaluation,
+		Losses: uc.m.publisher.losses, Life: uc.m.life,
 	}
 	if uc.m.without(RuleSilent) && s.Next == membership.Never {
 		s.Silent = min(s.Silent, s.AppliedAt)
 	}
 	for i := range e.records {
 		r := e.records[i].Register
-		if e.records[i].ahead() { // a snapshot must agree with the state
-			r.Kind, r.Sequence = e.records[i].decided, 0 // sequence 0 makes the next load read the record
+		if e.records[i].ahead() {
+			r.Kind = e.records[i].decided // a snapshot must agree with the state
+			r.Sequence = 0                // makes the next load read the record
 		}
 		s.Registers = append(s.Registers, r)
 	}
-	e.dirty, e.writing = false, s
-	uc.m.timers.postpone(e, s.Next) // the deadlines before it have no output
-	uc.m.reconciler.onCaptured(e, &in)
-	e.captures, e.capturedTransfers = e.captures+1, e.transfers
-	if e.save = awaitingTransfers; e.transfers == 0 {
-		uc.writeCaptured(e)
-	}
-	uc.sendHeld(e)
+	return s
 }
 
 // writeCaptured writes the captured snapshot. The transfers of its steps must be stored (rule 16).
@@ -68,6 +87,18 @@ func (uc *userCache) writeCaptured(e *entry) {
 	}
 }
 
+// write stores the captured snapshot, on the condition that the stored one has the storage revision over.
+func (uc *userCache) write(e *entry, over uint64) {
+	e.save = writing
+	uc.m.scanner.saved.add(e.key)
+	data := EncodeSnapshot(e.writing)
+	if !e.dirty {
+		uc.keepEncoded(e, data)
+	}
+	uc.m.emit(SaveSnapshot{Key: e.key, Data: data, Revision: over})
+}
+
+// onSnapshotSaved ends the save, or reads the stored snapshot if the write was refused or is in doubt.
 func (uc *userCache) onSnapshotSaved(in SnapshotSaved) {
 	e := uc.entries[in.Key]
 	if e == nil || e.save != writing {
@@ -82,6 +113,21 @@ func (uc *userCache) onSnapshotSaved(in SnapshotSaved) {
 	uc.m.emit(ReadSnapshot{Key: e.key})
 }
 
+// saved finishes a save. It saves again if the round or the eviction needs a newer state.
+func (uc *userCache) saved(e *entry) {
+	e.save = notSaving
+	e.writing = nil
+	needsLatest := e.saveAgain || e.evicting
+	if e.phase == active && e.dirty && needsLatest {
+		e.saveAgain = false
+		uc.requestSave(e)
+		return
+	}
+	uc.m.checkpoints.leaveRound(e)
+	uc.passivate(e)
+	uc.proceed(e)
+}
+
 // compare resolves a save that was refused or is in doubt (rule 5). A stored snapshot at or after ours counts
 // as saved, without adopting its revision. An earlier one is replaced. If it is missing or undecodable, the
 // stored checkpoint decides.
@@ -90,7 +136,8 @@ func (uc *userCache) compare(e *entry, in SnapshotRead) {
 		uc.writeGuarded(e, in.Revision)
 		return
 	}
-	switch stored, err := DecodeSnapshot(in.Data); {
+	stored, err := DecodeSnapshot(in.Data)
+	switch {
 	case err != nil:
 		uc.setAside(e.key, in.Data, err)
 		uc.writeGuarded(e, in.Revision)
@@ -103,16 +150,6 @@ func (uc *userCache) compare(e *entry, in SnapshotRead) {
 	}
 }
 
-func (uc *userCache) write(e *entry, over uint64) {
-	e.save = writing
-	uc.m.scanner.saved.add(e.key)
-	data := EncodeSnapshot(e.writing)
-	if !e.dirty {
-		uc.keepEncoded(e, data)
-	}
-	uc.m.emit(SaveSnapshot{Key: e.key, Data: data, Revision: over})
-}
-
 // keepEncoded retains the stored snapshot for packing.
 func (uc *userCache) keepEncoded(e *entry, data []byte) {
 	if uc.m.cfg.RestAfter > 0 {
@@ -123,8 +160,9 @@ func (uc *userCache) keepEncoded(e *entry, data []byte) {
 // writeGuarded delays a write until the stored checkpoint shows that no other owner is ahead. Writes share a
 // read of the checkpoint that is queued but not yet sent.
 func (uc *userCache) writeGuarded(e *entry, over uint64) {
-	e.save, e.storedRevision = comparing, over
-	if len(uc.m.checkpoints.readers) > 1 && slices.Contains(uc.m.checkpoints.readers[1:], forSave) {
+	e.save = comparing
+	e.storedRevision = over
+	if uc.m.checkpoints.readQueued(forSave) {
 		last := &uc.guarded[len(uc.guarded)-1]
 		*last = append(*last, e)
 		return
@@ -139,24 +177,11 @@ func (uc *userCache) writeGuarded(e *entry, over uint64) {
 func (uc *userCache) onCheckpointRead(stored *Checkpoint) {
 	waited := uc.guarded[0]
 	uc.guarded = uc.guarded[1:]
-	if stored != nil && stored.coversMore(&uc.m.checkpoints.stored) && !stored.same(uc.m.checkpoints.written) {
+	if uc.m.checkpoints.overtakenBy(stored) {
 		uc.m.giveUp()
 		return
 	}
 	for _, e := range waited {
 		uc.write(e, e.storedRevision)
 	}
-}
-
-// saved finishes a save. It saves again if the round or the eviction needs a newer state.
-func (uc *userCache) saved(e *entry) {
-	e.save, e.writing = notSaving, nil
-	if e.phase == active && e.dirty && (e.saveAgain || e.evicting) {
-		e.saveAgain = false
-		uc.requestSave(e)
-		return
-	}
-	uc.m.checkpoints.leaveRound(e)
-	uc.passivate(e)
-	uc.proceed(e)
 }

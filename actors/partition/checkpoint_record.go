@@ -28,7 +28,8 @@ type Checkpoint struct {
 	// may name sequences that were reused.
 	Losses uint64
 
-	// Taken holds the last transfer accepted from each partition, at or before Seq.
+	// Taken holds the last transfer accepted from each partition, at or before Seq. The next owner uses it to
+	// recognize a transfer that was sent twice.
 	Taken []Taken
 
 	// Nobody lists the keys that were erased without an erasure list, for the log's retention.
@@ -44,7 +45,8 @@ type Checkpoint struct {
 	// Sessions covers the steps up to Seq and Beyond, and possibly later ones.
 	Sessions LongSessions
 
-	// Beyond is zero unless the next message is a change whose sweep is unfinished.
+	// Beyond is zero unless the next message is a rule change whose sweep is unfinished. It then says how far
+	// the later messages are done and saved, so that the next owner can skip them.
 	Beyond Served
 }
 
@@ -69,7 +71,10 @@ type StoredTransition struct {
 
 // Later reports whether c lies after d, by (ingestion time, sequence).
 func (c Checkpoint) Later(d Checkpoint) bool {
-	return c.LogTime > d.LogTime || c.LogTime == d.LogTime && c.Seq > d.Seq
+	if c.LogTime != d.LogTime {
+		return c.LogTime > d.LogTime
+	}
+	return c.Seq > d.Seq
 }
 
 // Passed reports whether c lies at or after an erasure and names no erasure of its key. No owner then needs
@@ -89,10 +94,14 @@ func (c Checkpoint) same(d Checkpoint) bool {
 
 // reaches reports whether the message at a position is done and saved.
 func (c *Checkpoint) reaches(at logPos) bool {
-	return c.LogTime > at.logTime || c.LogTime == at.logTime && c.Seq >= at.seq
+	if c.LogTime != at.logTime {
+		return c.LogTime > at.logTime
+	}
+	return c.Seq >= at.seq
 }
 
 // coversMore reports whether c relies on snapshots that d does not.
 func (c *Checkpoint) coversMore(d *Checkpoint) bool {
-	return c.Later(*d) || c.Seq == d.Seq && c.Beyond.Seq > d.Beyond.Seq
+	servedMore := c.Seq == d.Seq && c.Beyond.Seq > d.Beyond.Seq
+	return c.Later(*d) || servedMore
 }

@@ -11,12 +11,20 @@
 //
 // # Where to look
 //
+// An ordinary event passes through log.go, cache.go, publish.go, cache_save.go and checkpoint.go, in that order.
 // Each job is a type, whose comment explains it. Files with the same prefix continue the topic.
 //
 //	machine.go            Machine       routes inputs (input.go) and collects effects (effect.go)
+//	machine_rare.go                     the inputs that an ordinary event does not need
 //	takeover.go                         how an owner starts from the checkpoint
-//	log.go                logReader     a message's path; backpressure; lost messages
-//	cache.go              userCache     loading, stepping, saving and evicting users
+//	log.go                logReader     a message's path
+//	log_flight.go         flight        when a message is done; backpressure
+//	log_reject.go                       invalid messages
+//	cache.go              userCache     how an input reaches its user, and what follows the step
+//	cache_load.go                       how a new or stored user is activated
+//	cache_save.go                       how a user is saved
+//	cache_evict.go                      how a user leaves memory
+//	cache_pack.go                       compressed snapshots of passivated users
 //	cache_rebuild.go      rebuilder     recovery from an undecodable snapshot
 //	publish.go            publisher     how a transition is stored exactly once
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
@@ -33,6 +41,7 @@
 //	edit_upgrade.go       upgrader      a new evaluation version
 //	timer.go              timers        deadlines, ticks and ingestion time
 //	checkpoint.go         checkpointer  checkpoint rounds
+//	checkpoint_pace.go                  when a round starts, and how fast it saves
 //	snapshot.go                         the stored format of a user
 //	snapshot_scan.go      scanner       deadlines and keys of stored users
 //	erasure.go            eraser        erasure and tombstones
@@ -74,6 +83,9 @@
 //	Session       a user's state, or the actor that holds it
 //	Register      a membership record: one user's subject for one audience in TRANSITIONS
 //	LogTime       ingestion time: the log's timestamps, made monotonic
+//	Taken         the last transfer that was accepted from another partition
+//	Nobody        a key that was erased without an erasure list
+//	Served        how far the messages after an unfinished rule change are done and saved
 //	Replay        a backfill
 //	Recall        a backfill's copy of anonymous history into the user's log
 //	Place         the ID of a marker: a tick that gives an erasure or reconciliation a log position

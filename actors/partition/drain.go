@@ -11,6 +11,9 @@ type drainer struct {
 	saved      bool // the final checkpoint is stored, or another owner's is later
 }
 
+// savingAhead reports whether a drain was requested and reading has not stopped yet.
+func (dr *drainer) savingAhead() bool { return dr.roundsLeft > 0 }
+
 // drainRoundsMax bounds the checkpoint rounds before reading stops. Each should leave fewer dirty users, but
 // events may arrive as fast as users are saved.
 const drainRoundsMax = 4

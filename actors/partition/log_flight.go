@@ -1,5 +1,7 @@
 package partition
 
+import "github.com/usher-audiences/usher/rules"
+
 // flight is a message that was read and is not done: one of its inputs is not stepped, or a transition,
 // transfer, rejection or sweep that it caused is unfinished.
 //
@@ -98,6 +100,21 @@ func (f *flight) activated() bool { return f.at.revision != f.before.revision }
 func (f *flight) hold() {
 	if f != nil && f.inFlight {
 		f.pending++
+	}
+}
+
+// holdForStep adds the reference of an input that is yet to be stepped.
+func (f *flight) holdForStep(kind rules.InputKind) {
+	f.hold()
+	if mayTransfer(kind) {
+		f.mayTransfer++
+	}
+}
+
+// noteStepped records that such an input can cause no further transfer. The caller still has to release f.
+func (f *flight) noteStepped(kind rules.InputKind) {
+	if mayTransfer(kind) {
+		f.mayTransfer--
 	}
 }
 

@@ -1,8 +1,6 @@
 package partition
 
 import (
-	"fmt"
-
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -21,13 +19,13 @@ import (
 type Machine struct {
 	cfg   Config
 	phase phase // advanced by the takeover and the drain
-	now   int64 // wall clock as last told, Unix milliseconds
-	life  int64 // Start.Now, which tells this owner from earlier ones
+	now   int64 // the wall clock as last reported, Unix milliseconds; it may go back
+	life  int64 // when this owner started, which tells it from earlier ones; set once
 
 	out      []Effect  // of the current Step
 	delivers []Deliver // backs the *Deliver effects in out
-	scans    int       // last scan ID
-	ranges   int       // last ReadRange ID
+	scans    int       // the last scan ID; none is reused
+	ranges   int       // the last ReadRange ID; none is reused
 
 	// The jobs. Each writes only its own fields, and changes another job through that job's methods.
 	// They share two kinds of record: a user's [entry] and a message's [flight].
@@ -59,9 +57,9 @@ const (
 	readingErasures
 	checkingTransitions
 	readingRules
-	running
-	draining
-	drained
+	running  // the log is being read
+	draining // reading has stopped, and the last users are being saved
+	drained  // every further input is ignored
 )
 
 // New returns the machine of one partition. Its first input is [Start].
@@ -91,12 +89,13 @@ func New(cfg Config) *Machine {
 // Step handles one input and returns the effects to carry out, in order. The slice, and any effect that it
 // points to, is valid until the next Step. An input passed by pointer is not retained.
 func (m *Machine) Step(in Input) []Effect {
-	m.out, m.delivers = m.out[:0], m.delivers[:0]
+	m.out = m.out[:0]
+	m.delivers = m.delivers[:0]
 	if m.phase == drained {
 		return nil
 	}
 	m.apply(in)
-	for {
+	for { // settling may load further users that need no read
 		m.cache.activateFresh()
 		m.settle()
 		if len(m.cache.fresh) == 0 {
@@ -105,113 +104,60 @@ func (m *Machine) Step(in Input) []Effect {
 	}
 }
 
-func (m *Machine) emit(e Effect) { m.out = append(m.out, e) }
-
+// apply routes an input to the job that waits for it. Its cases follow an event from the log to the checkpoint.
 func (m *Machine) apply(in Input) {
 	switch in := in.(type) {
+	// A message is read, and its user is loaded and stepped.
 	case *Message:
 		m.log.onMessage(*in)
+	case SnapshotRead:
+		m.cache.onSnapshotRead(in)
 	case *Stepped:
 		m.cache.onStepped(in)
+
+	// The step's results are stored.
 	case Published:
 		m.publisher.onPublished(in)
 	case RegisterRead:
 		m.publisher.onRegisterRead(in)
-	case SnapshotRead:
-		m.cache.onSnapshotRead(in)
+	case TransferStored:
+		m.merger.onStored(in)
+	case RejectStored:
+		m.log.onRejectStored(in)
+
+	// The user is saved, then the checkpoint, and an idle user leaves memory.
+	case CheckpointDue:
+		m.onCheckpointDue()
 	case Captured:
 		m.cache.onCaptured(in)
 	case SnapshotSaved:
 		m.cache.onSnapshotSaved(in)
-	case Passivated:
-		m.cache.onPassivated(in)
-	case RejectStored:
-		m.log.onRejectStored(in)
-	case Clock:
-		m.onClock(in.Now)
-	case TransferStored:
-		m.merger.onStored(in)
-	case TickAppended:
-		m.timers.onTickAppended(in)
-	case CheckpointDue:
-		m.merger.noteStuck()
-		m.checkpoints.onDue()
-		m.scanner.rescanIfDue()
 	case CheckpointSaved:
 		m.checkpoints.onSaved(in)
+	case Passivated:
+		m.cache.onPassivated(in)
+
+	// Time passes.
+	case Clock:
+		m.onClock(in.Now)
+	case TickAppended:
+		m.timers.onTickAppended(in)
+
 	default:
 		m.applyRare(in)
 	}
 }
 
-// applyRare routes the inputs of the takeover, rule changes and requests.
-func (m *Machine) applyRare(in Input) {
-	switch in := in.(type) {
-	case Start:
-		m.onStart(in)
-	case CheckpointRead:
-		m.onCheckpointRead(in)
-	case TransitionChecked:
-		m.onTransitionChecked(in)
-	case RuleSetRead:
-		m.onRuleSetRead(in)
-	case SnapshotsScanned:
-		m.onSnapshotsScanned(in)
-	case LogOpened:
-		m.log.onOpened(in)
-	case RangeRead:
-		if !m.rebuilder.onRangeRead(in) {
-			m.backfiller.onRangeRead(in)
-		}
-	case Replayed:
-		if !m.rebuilder.onReplayed(in) {
-			m.backfiller.onReplayed(in)
-		}
-	case ReplayPacked:
-		m.backfiller.onPacked(in)
-	case BackfillResponse:
-		m.backfiller.onResponse(in)
-	case Recalled:
-		m.backfiller.onRecalled(in)
-	case Activated:
-		m.cache.onActivated(in)
-	case Rested:
-		m.backfiller.onRested()
-		m.sweeper.onRested()
-	case RevisionAvailable:
-		m.appender.onRevisionAvailable(in)
-	case RulesAppended:
-		m.appender.onAppended(in)
-	case Query:
-		m.cache.onQuery(in)
-	case Forget:
-		m.eraser.onForget(in)
-	case Erased:
-		m.eraser.onErased(in)
-	case LogErased:
-		m.eraser.onLogErased(in)
-	case ErasuresRead:
-		m.onErasuresRead(in)
-	case TombstonesStored:
-		m.eraser.onTombstonesStored(in)
-	case DroppedDeleted:
-		m.eraser.dropped.deleted(in.Below)
-	case Reconcile:
-		m.reconciler.onReconcile(in)
-	case RegistersCompared:
-		m.reconciler.onRegistersCompared(in)
-	case Drain:
-		m.drainer.onDrain()
-	case Resize:
-		m.cfg.SessionsMax = max(1, in.SessionsMax)
-	default:
-		panic(fmt.Sprintf("partition: unknown input %T", in))
-	}
+// onCheckpointDue runs the periodic checks, and starts a checkpoint round if one is worthwhile.
+func (m *Machine) onCheckpointDue() {
+	m.merger.noteStuck()
+	m.checkpoints.onDue()
+	m.scanner.rescanIfDue()
 }
 
 // settle lets each job start the work that an input has made possible. Earlier jobs get spare capacity first.
 func (m *Machine) settle() {
-	if m.phase != running && m.phase != draining {
+	if !m.working() {
 		return
 	}
 	m.cache.evict()
@@ -234,6 +180,9 @@ func (m *Machine) settle() {
 	m.appender.pump()
 }
 
+// emit adds an effect to the result of the current Step.
+func (m *Machine) emit(e Effect) { m.out = append(m.out, e) }
+
 // emitDeliver emits a [Deliver] without allocating one per message.
 func (m *Machine) emitDeliver(e *entry, in rules.Input) {
 	m.delivers = append(m.delivers, Deliver{Key: e.key, Input: in, Transient: !e.visitor})
@@ -243,10 +192,16 @@ func (m *Machine) emitDeliver(e *entry, in rules.Input) {
 // without reports whether the simulation has disabled a protocol rule.
 func (m *Machine) without(r Rule) bool { return m.cfg.Without&r != 0 }
 
+// working reports whether the takeover has ended and the drain has not.
+func (m *Machine) working() bool { return m.phase == running || m.phase == draining }
+
+// serving reports whether the log is being read and no drain was requested.
+func (m *Machine) serving() bool { return m.phase == running && !m.drainer.savingAhead() }
+
 // steady reports whether the partition has caught up and no drain was requested. Background
 // work starts only then.
 func (m *Machine) steady() bool {
-	return m.phase == running && m.log.caughtUp && m.drainer.roundsLeft == 0
+	return m.serving() && m.log.caughtUp
 }
 
 // unacknowledged counts the transitions, rejections and transfers that steps have produced
@@ -265,68 +220,7 @@ func (m *Machine) newRangeID() int {
 	return m.ranges
 }
 
-// onClock sets the wall clock. If it went back, pending waits keep their remaining duration;
-// otherwise they would stall until the clock reached its old value.
-func (m *Machine) onClock(now int64) {
-	if back := m.now - now; back > 0 {
-		m.timers.rewindClock(back)
-		m.eraser.rewindClock(back)
-		m.appender.rewindClock(back)
-		m.checkpoints.rewindClock(back)
-	}
-	m.now = now
-	m.timers.onClock()
-}
-
-// rewind moves wall-clock instants back by some milliseconds. Zero means unset and stays zero.
-func rewind(back int64, instants ...*int64) {
-	for _, at := range instants {
-		*at = max(*at-back, 0)
-	}
-}
-
-// giveUp stops a machine that cannot continue, because another owner is ahead or the log has lost messages
-// that it waits for.
-func (m *Machine) giveUp() {
-	m.eraser.abandon(every)
-	m.reconciler.abandon()
-	ended := m.drainer.roundsLeft > 0 || m.phase == draining
-	m.phase = drained
-	if ended {
-		m.emit(Drained{})
-		return
-	}
-	m.emit(Superseded{})
-}
-
+// routed returns a rejection if the key belongs to another partition.
 func (m *Machine) routed(key membership.UserKey) error {
 	return Routed(key, m.cfg.Partition, m.cfg.Partitions)
-}
-
-func (m *Machine) onRuleSetRead(in RuleSetRead) {
-	if in.Successor > 0 {
-		m.appender.onSuccessor(in.Successor)
-		return
-	}
-	entries := m.ruleSets.add(in)
-	if in.Rules.Evaluation() != m.cfg.Evaluation {
-		m.cache.resumeLoads(entries)
-		return
-	}
-	if m.phase == readingRules && in.Rules.Revision() == m.checkpoints.stored.Revision {
-		m.run(in.Rules)
-	}
-	m.cache.resumeLoads(entries)
-	m.editor.onRuleSetRead(in.Rules)
-}
-
-func (m *Machine) onSnapshotsScanned(in SnapshotsScanned) {
-	switch {
-	case in.Scan == m.scanner.takeoverScan:
-		m.scanner.onScanned(in)
-	case m.sweeper.scanning(in.Scan):
-		m.sweeper.onScanned(in)
-	case in.Scan == m.scanner.saved.rescan:
-		m.scanner.onRescanned(in)
-	}
 }

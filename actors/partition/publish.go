@@ -28,25 +28,23 @@ type publisher struct {
 	m *Machine
 
 	unacked  int    // sum of entry.unacked
-	attempts uint64 // ID of the last Publish or ReadRegister
+	attempts uint64 // ID of the last Publish or ReadRegister; none is reused
 
 	last     StoredTransition // the acknowledged transition with the highest sequence
 	losses   uint64           // Checkpoint.Losses, plus those detected since
 	verified uint64           // the stream was intact up to this sequence at the takeover
 }
 
-// restore continues from the checkpoint's last transition and loss count.
-func (pb *publisher) restore(c *Checkpoint) { pb.last, pb.losses = c.Transition, c.Losses }
-
 // publish queues a transition on its membership record. The transition holds f until it is stored or skipped.
 func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	if pb.m.without(RulePosition) && f != nil {
-		t.Position.At, t.Position.Seq = f.at.logTime, f.at.seq
+		t.Position.At = f.at.logTime
+		t.Position.Seq = f.at.seq
 	}
 	f.hold()
 	pb.expectAck(e)
 	r := e.recordFor(t.Audience, t.Shadow)
-	if e.phase == rebuilding && r.Kind == membership.NoTransition && r.first == nil {
+	if e.phase == rebuilding && r.unused() {
 		r.mustRead = true // most of a rebuild's transitions are already stored
 	}
 	r.queue(&publication{transition: t, f: f})
@@ -55,51 +53,75 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	}
 }
 
-// publishNext skips queued transitions that the record already covers (rule 2), and publishes the first other
-// one as n + 1.
+// publishNext skips the queued transitions that the record already covers (rule 2), and publishes the first
+// other one.
 func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 	for r.first != nil {
-		p := r.first
-		t := p.transition
 		if r.mustRead {
 			pb.readRecord(e, r)
 			return
 		}
+		t := r.first.transition
 		r.decided = t.Kind
-		if r.published(t.Position) || t.Kind == r.last() {
-			if p.next != nil && pb.losses > 0 && !r.published(t.Position) {
-				p.next.skipped = t
-			}
-			pb.dequeue(e, r)
-			continue
+		if !r.covers(t) {
+			pb.compareAndSet(e, r)
+			return
 		}
-		if p.repairs {
-			p.repairs = false
-			pb.m.reconciler.noteDifference(e, r)
-		}
-		pb.attempts++
-		p.attempt = pb.attempts
-		out := Publish{Register: r.key(e), Attempt: p.attempt, Expected: r.Sequence, N: r.N + 1, Transition: t}
-		if p.f != nil && p.f.message.Seq == t.Position.Seq { // a message that merely fired a deadline is not the cause
-			out.Stored, out.Trace = p.f.message.Time, p.f.message.Trace
-		}
-		pb.m.emit(out)
-		return
+		pb.skip(e, r)
 	}
 }
 
-// onPublished handles the result of a publish. After a refusal or doubt, it reads the record to decide again
-// (rule 3).
+// compareAndSet publishes the record's first transition, on the condition that the record's last sequence is
+// unchanged.
+func (pb *publisher) compareAndSet(e *entry, r *memberRecord) {
+	p := r.first
+	if p.repairs {
+		p.repairs = false
+		pb.m.reconciler.noteDifference(e, r)
+	}
+	p.attempt = pb.newAttempt()
+	out := Publish{
+		Register: r.key(e), Transition: p.transition,
+		Expected: r.Sequence, N: r.N + 1, Attempt: p.attempt,
+	}
+	if cause := p.cause(); cause != nil {
+		out.Stored = cause.Time
+		out.Trace = cause.Trace
+	}
+	pb.m.emit(out)
+}
+
+// skip drops the record's first transition, which the record covers. If the stream has ever lost data and only
+// the kind covers it, its successor remembers it: see [publication].
+func (pb *publisher) skip(e *entry, r *memberRecord) {
+	p := r.first
+	mayBeNeeded := pb.losses > 0 && !r.published(p.transition.Position)
+	if mayBeNeeded && p.next != nil {
+		p.next.skipped = p.transition
+	}
+	pb.dequeue(e, r)
+}
+
+// onPublished continues with the record's next transition once one is stored. After a refusal or doubt, it reads
+// the record to decide again (rule 3).
 func (pb *publisher) onPublished(in Published) {
 	e, r := pb.findAttempt(in.Register, in.Attempt)
 	if r == nil {
 		return
 	}
-	stored := in.Outcome == Stored || in.Outcome == Doubt && pb.m.without(RuleReread)
-	if !stored {
+	assumeStored := in.Outcome == Doubt && pb.m.without(RuleReread)
+	if in.Outcome != Stored && !assumeStored {
 		pb.readRecord(e, r)
 		return
 	}
+	pb.noteStored(e, r, in)
+	pb.dequeue(e, r)
+	pb.publishNext(e, r)
+	pb.m.cache.proceed(e)
+}
+
+// noteStored makes the record's first transition its last known message.
+func (pb *publisher) noteStored(e *entry, r *memberRecord, in Published) {
 	t := r.first.transition
 	r.Register = Register{
 		Audience: r.Audience, Shadow: r.Shadow, Sequence: in.Seq,
@@ -109,47 +131,63 @@ func (pb *publisher) onPublished(in Published) {
 	if in.Seq > pb.last.Sequence {
 		pb.last = StoredTransition{Sequence: in.Seq, Register: in.Register, Position: t.Position}
 	}
-	pb.dequeue(e, r)
-	pb.publishNext(e, r)
-	pb.m.cache.proceed(e)
 }
 
 // readRecord reads a membership record on behalf of its first queued transition.
 func (pb *publisher) readRecord(e *entry, r *memberRecord) {
-	pb.attempts++
-	r.first.attempt = pb.attempts
-	pb.m.emit(ReadRegister{Register: r.key(e), Attempt: pb.attempts})
+	r.first.attempt = pb.newAttempt()
+	pb.m.emit(ReadRegister{Register: r.key(e), Attempt: r.first.attempt})
 }
 
-// onRegisterRead adopts the record's last message and decides again.
+// onRegisterRead adopts the record's last message and decides again. If an earlier owner stored the transition
+// before it crashed, this is where the new owner finds it, and publishNext then skips it.
 func (pb *publisher) onRegisterRead(in RegisterRead) {
 	e, r := pb.findAttempt(in.Register, in.Attempt)
 	if r == nil {
 		return
 	}
 	r.first.attempt = 0
-	if t := r.first.skipped; t != nil {
-		r.first.skipped = nil
-		pb.expectAck(e)
-		r.first = &publication{transition: t, next: r.first}
+	pb.requeueSkipped(e, r)
+	pb.adoptLast(e, r, in.Last)
+	pb.reportMove(e.key, &r.Register, false)
+	pb.publishNext(e, r)
+	pb.m.cache.proceed(e)
+}
+
+// requeueSkipped puts a transition that skip has remembered back at the head of the record's queue.
+func (pb *publisher) requeueSkipped(e *entry, r *memberRecord) {
+	t := r.first.skipped
+	if t == nil {
+		return
 	}
-	sequence := in.Last.Sequence
-	if pb.m.eraser.erasedRecord(e, r, in.Last) {
-		in.Last = Register{}
+	r.first.skipped = nil
+	pb.expectAck(e)
+	r.first = &publication{transition: t, next: r.first}
+}
+
+// adoptLast updates a record from its last message in the stream.
+func (pb *publisher) adoptLast(e *entry, r *memberRecord, last Register) {
+	sequence := last.Sequence
+	if pb.m.eraser.erasedRecord(e, r, last) {
+		last = Register{}
 	}
-	if lost := pb.detectLoss(e, r, in.Last); lost || r.mustRead {
+	lost := pb.detectLoss(e, r, last)
+	if lost || r.mustRead {
 		r.mustRead = false
-		pb.adoptAfterLoss(e, r, in.Last)
+		pb.adoptAfterLoss(e, r, last)
 	} else {
-		r.adopt(in.Last)
+		r.adopt(last)
 		if pb.m.without(RuleRegister) {
 			pb.dequeue(e, r)
 		}
 	}
 	r.Sequence = sequence // a publish must expect it, even if that message is erased
-	pb.reportMove(e.key, &r.Register, false)
-	pb.publishNext(e, r)
-	pb.m.cache.proceed(e)
+}
+
+// newAttempt returns an ID that matches a response to its Publish or ReadRegister.
+func (pb *publisher) newAttempt() uint64 {
+	pb.attempts++
+	return pb.attempts
 }
 
 // findAttempt returns the record that waits for an attempt, or nil if the response is stale.
@@ -158,8 +196,9 @@ func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *memb
 	if e == nil || attempt == 0 {
 		return nil, nil
 	}
-	i, ok := slices.BinarySearchFunc(e.records, Register{Audience: key.Audience, Shadow: key.Shadow}, compareRecord)
-	if !ok || !e.records[i].busy() || e.records[i].first.attempt != attempt {
+	wanted := Register{Audience: key.Audience, Shadow: key.Shadow}
+	i, ok := slices.BinarySearchFunc(e.records, wanted, compareRecord)
+	if !ok || !e.records[i].awaits(attempt) {
 		return nil, nil
 	}
 	return e, &e.records[i]
@@ -185,6 +224,12 @@ func (pb *publisher) ack(e *entry) {
 	pb.unacked--
 }
 
+// restore continues from the checkpoint's last transition and loss count.
+func (pb *publisher) restore(c *Checkpoint) {
+	pb.last = c.Transition
+	pb.losses = c.Losses
+}
+
 // restoreRecords gives a user that was just loaded the membership records of its snapshot.
 func (pb *publisher) restoreRecords(e *entry, s *Snapshot) {
 	if len(s.Registers) > 0 {
@@ -206,45 +251,5 @@ func (pb *publisher) restoreRecords(e *entry, s *Snapshot) {
 func (pb *publisher) forgetLast(key membership.UserKey) {
 	if pb.last.Register.Key == key {
 		pb.last = StoredTransition{}
-	}
-}
-
-// Move reports whether a key is a member of an audience, according to its membership record. Once
-// [Status.Counted] is set, applying all moves gives the partition's members. Moves may repeat, and the last
-// one counts. So member counts need no storage, and crashes, replays and rebalances cannot skew them.
-type Move struct {
-	Audience membership.AudienceKey
-	Shadow   bool // the audience is a shadow, which only subscribers to shadows see
-	Key      membership.UserKey
-	Member   bool
-	Since    int64 // of a member: when it entered, Unix milliseconds
-	Stored   bool  // the transition was just stored, rather than found in a snapshot or record
-	ByTime   bool  // a deadline caused it
-}
-
-// Membership is an audience that a key is in.
-type Membership struct {
-	Audience membership.AudienceKey
-	Shadow   bool
-	Since    int64 // Unix milliseconds
-}
-
-// reportMove passes a record's membership to [Config.Moved].
-func (pb *publisher) reportMove(key membership.UserKey, r *Register, stored bool) {
-	if pb.m.cfg.Moved == nil {
-		return
-	}
-	pb.m.cfg.Moved(Move{
-		Audience: r.Audience, Shadow: r.Shadow, Key: key,
-		Member: r.Kind == membership.Entered, Since: r.Position.At, Stored: stored, ByTime: r.Cause.ByTime(),
-	})
-}
-
-// reportErased reports that an erased key has left all audiences.
-func (pb *publisher) reportErased(e *entry) {
-	for i := range e.records {
-		r := e.records[i].Register
-		r.Kind = membership.NoTransition
-		pb.reportMove(e.key, &r, false)
 	}
 }

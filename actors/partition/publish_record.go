@@ -29,6 +29,14 @@ type publication struct {
 	skipped *membership.Transition
 }
 
+// cause returns the message that caused the transition, or nil. One that merely fired a deadline is not the cause.
+func (p *publication) cause() *Message {
+	if p.f == nil || p.f.message.Seq != p.transition.Position.Seq {
+		return nil
+	}
+	return &p.f.message
+}
+
 // restoredRecord converts a snapshot's record. If the record was ahead of the state, the snapshot has the
 // state's kind (see [userCache.onCaptured]), and the parity of N gives the record's own.
 func restoredRecord(r Register) memberRecord {
@@ -58,6 +66,12 @@ func (r *memberRecord) queue(p *publication) {
 // busy reports whether a publish or read of the record is unanswered.
 func (r *memberRecord) busy() bool { return r.first != nil && r.first.attempt != 0 }
 
+// awaits reports whether the unanswered publish or read is the given attempt.
+func (r *memberRecord) awaits(attempt uint64) bool { return r.busy() && r.first.attempt == attempt }
+
+// unused reports whether the record has neither a known message nor a queued transition.
+func (r *memberRecord) unused() bool { return r.Kind == membership.NoTransition && r.first == nil }
+
 // recordFor returns the entry's record for an audience, adding it if necessary. The pointer is valid until
 // the next call.
 func (e *entry) recordFor(audience membership.AudienceKey, shadow bool) *memberRecord {
@@ -83,6 +97,11 @@ func compareRecord(r memberRecord, q Register) int {
 
 func (r *memberRecord) key(e *entry) RegisterKey {
 	return RegisterKey{Audience: r.Audience, Key: e.key, Shadow: r.Shadow}
+}
+
+// covers reports whether t need not be stored: the record has reached its position, or is already of its kind.
+func (r *memberRecord) covers(t *membership.Transition) bool {
+	return r.published(t.Position) || t.Kind == r.last()
 }
 
 // published reports whether the record already covers position p.

@@ -1,0 +1,171 @@
+package partition
+
+import (
+	"encoding/binary"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// pack keeps the snapshot of a visitor who is being passivated, if there is room. A transient user who was
+// packed before returns to the same generation, so bulk work does not change which users are cached.
+func (uc *userCache) pack(e *entry) {
+	room := uc.packedRoom()
+	switch {
+	case e.encoded == nil || room <= 0:
+	case e.visitor:
+		uc.packed.add(e.key, e.encoded, e.storedRevision, room)
+	case e.packedIn != 0:
+		uc.packed.addTo(e.packedIn, e.key, e.encoded, e.storedRevision)
+	}
+	e.encoded = nil
+}
+
+// unpack loads a user from a packed snapshot, and reports whether it did. One that the last sweep did not
+// find stored is discarded: another owner has replaced it, or it has expired.
+func (uc *userCache) unpack(e *entry) bool {
+	data, revision, id := uc.packed.take(e.key)
+	if data == nil {
+		return false
+	}
+	e.packedIn = id
+	s, err := DecodeSnapshot(data)
+	if err != nil || !uc.m.sweeper.swept.current(e.key, s) {
+		return false
+	}
+	e.loaded = s
+	e.encoded = data
+	e.storedRevision = revision
+	return true
+}
+
+// packedSnapshots holds the compressed snapshots of passivated users. They need no read when the user
+// returns, and take a fraction of an actor's memory.
+//
+// Each is the snapshot that this machine last saved or read. If another owner has saved a later one, the
+// effect is the same as if the actor had stayed active: the next save detects it (rule 5).
+//
+// Snapshots are kept in generations, youngest first. When the youngest has filled its share, and once a day, the
+// oldest is dropped. That approximates LRU without a list.
+type packedSnapshots struct {
+	generations [4]generation
+	aged        int    // generations dropped so far
+	day         int64  // of the last call of ageDaily
+	len         int    // snapshots in all generations
+	scratch     []byte // for a compressed snapshot
+	joined      []byte // for a key and its record
+}
+
+// generation holds the snapshots that were packed at about the same time.
+type generation struct {
+	records map[membership.UserKey]string
+	// dict is built from the generation's first snapshots. A partition's snapshots share most of their bytes:
+	// audience names, conditions and the high bytes of times.
+	dict *s2.Dict
+	seen []byte // input for dict, until it is built
+}
+
+// dictSize is the number of snapshot bytes from which a dictionary is built.
+const dictSize = 16 << 10
+
+// learn collects a snapshot for the dictionary, and builds that once there is enough.
+func (g *generation) learn(data []byte) {
+	g.seen = append(g.seen, data...)
+	if len(g.seen) >= dictSize {
+		g.dict = s2.MakeDict(g.seen, nil)
+		g.seen = nil
+	}
+}
+
+// add packs a snapshot with its storage revision. room is the total number of snapshots allowed.
+func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint64, room int) {
+	if len(p.generations[0].records) >= max(1, room/len(p.generations)) {
+		p.age()
+	}
+	p.addTo(p.youngest(), key, data, revision)
+}
+
+// youngest returns the ID of the youngest generation. IDs count up from 1.
+func (p *packedSnapshots) youngest() int { return p.aged + len(p.generations) }
+
+// addTo packs a snapshot in the generation with an ID, unless that was dropped.
+func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, revision uint64) {
+	if id <= p.aged {
+		return
+	}
+	g := &p.generations[p.youngest()-id]
+	if g.records == nil {
+		g.records = make(map[membership.UserKey]string)
+	}
+	head := revision << 1 // the last bit says whether the dictionary is needed
+	if g.dict != nil {
+		head++
+		p.scratch = g.dict.Encode(p.scratch, data)
+		data = p.scratch
+	} else {
+		g.learn(data)
+	}
+	p.joined = append(p.joined[:0], key...)
+	p.joined = binary.AppendUvarint(p.joined, head)
+	p.joined = append(p.joined, data...)
+	joined := string(p.joined) // one object for the collector to mark, rather than two
+	g.records[membership.UserKey(joined[:len(key)])] = joined[len(key):]
+	p.len++
+}
+
+// has reports whether a key has a packed snapshot.
+func (p *packedSnapshots) has(key membership.UserKey) bool {
+	for i := range p.generations {
+		if _, ok := p.generations[i].records[key]; ok {
+			return true
+		}
+	}
+	return false
+}
+
+// take removes and returns a key's snapshot, its storage revision and its generation's ID, or nil.
+func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64, id int) {
+	for i := range p.generations {
+		g := &p.generations[i]
+		record, ok := g.records[key]
+		if !ok {
+			continue
+		}
+		delete(g.records, key)
+		p.len--
+		data = []byte(record)
+		head, n := binary.Uvarint(data)
+		data = data[n:]
+		if head&1 != 0 {
+			data, _ = g.dict.Decode(nil, data) // on failure, the snapshot is read from storage
+		}
+		return data, head >> 1, p.youngest() - i
+	}
+	return nil, 0, 0
+}
+
+// fit drops the oldest generations until at most room snapshots remain.
+func (p *packedSnapshots) fit(room int) {
+	for p.len > 0 && p.len > room {
+		p.age()
+	}
+}
+
+// ageDaily keeps a quiet site's cache from filling with visitors who never return, or have expired.
+func (p *packedSnapshots) ageDaily(now int64) {
+	const day = 24 * 60 * 60 * 1000
+	if now/day != p.day {
+		p.day = now / day
+		p.age()
+	}
+}
+
+// age drops the oldest generation, and starts an empty one.
+func (p *packedSnapshots) age() {
+	last := len(p.generations) - 1
+	p.len -= len(p.generations[last].records)
+	copy(p.generations[1:], p.generations[:last])
+	p.generations[0] = generation{}
+	p.aged++
+}

@@ -1,0 +1,37 @@
+package partition
+
+// onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
+// state would be stale.
+func (uc *userCache) onQuery(in Query) {
+	if !uc.m.answersQueries() {
+		uc.m.emit(Inspect{ID: in.ID, Unavailable: true})
+		return
+	}
+	e := uc.entry(in.Key)
+	if !e.visitor && !in.Background {
+		uc.markVisitor(e)
+	}
+	if e.takesNewInput() {
+		uc.inspect(e, in.ID)
+		return
+	}
+	uc.hold(e, heldInput{isQuery: true, query: in.ID})
+}
+
+// inspect passes a query to the user's actor, with the user's erasures and membership records.
+func (uc *userCache) inspect(e *entry, id uint64) {
+	in := Inspect{
+		Key:     e.key,
+		ID:      id,
+		Erased:  ErasedAt(uc.m.eraser.unlisted, e.key),
+		Erasing: uc.m.eraser.log.byKey[e.key] != nil,
+	}
+	if t, erased := uc.m.eraser.list.Find(e.key, uc.m.log.read.seq); erased {
+		in.Erased = max(in.Erased, t.LogTime)
+		in.Blocked = !t.Open
+	}
+	for i := range e.records {
+		in.Registers = append(in.Registers, e.records[i].Register)
+	}
+	uc.m.editor.enqueue(e, queuedEffect{effect: in})
+}

@@ -29,6 +29,15 @@
 //     its checkpoint, under a new actor name so that late results cannot reach it. Repeated restarts
 //     fail the node ([Node.Failed]).
 //
+// The files on an event's path are these:
+//
+//	supervisor.go         starts and stops partition actors
+//	partition_inbox.go    queues the log's messages for a partition actor
+//	partition_actor.go    feeds them to the machine; activates and passivates user actors
+//	partition_effects.go  executes the machine's effects
+//	user_actor.go         steps one user's state, and captures it for a snapshot
+//	user_bookkeeping.go   metrics, indexes and live updates around a step
+//
 // Only this package and package cluster import protoactor-go, and its outdated dependencies are raised in go.mod.
 // Its pitfalls are these:
 //

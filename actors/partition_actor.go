@@ -3,7 +3,6 @@ package actors
 import (
 	"fmt"
 	"hash/maphash"
-	"runtime/debug"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -11,7 +10,6 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -28,47 +26,54 @@ type stepper interface {
 	Busy(key membership.UserKey) bool
 }
 
-// partitionActor drives the machine of one partition. It receives the machine's inputs, queries, and the
-// terminations of its user actors.
+// partitionActor drives the machine of one partition. It feeds the machine the log, in order, and executes the
+// machine's effects (partition_effects.go). Some of those activate, step and passivate its children, the user
+// actors. The others go to NATS, and their results return as further inputs.
 //
 // After a failure a new partitionActor with a new name replaces it, so that late results for the old machine
 // never reach the new one.
 type partitionActor struct {
 	node    *Node
-	number  int
+	number  int // of the partition
 	machine stepper
-	shared  sharedState
-	stats   *partitionStats
+	stopped bool // drained or failed: further messages are ignored; it stays set
 
-	root *actor.RootContext
-	self *actor.PID
+	root       *actor.RootContext
+	self       *actor.PID
+	dispatcher *dispatcher
+	timers     partitionTimers
+	callbacks  busCallbacks
 
+	// The log.
+	reader   partition.Reader // nil before reading starts, and once stopped
+	inbox    *inbox           // from the reader
+	paused   bool             // by the machine
+	deferred []inboxItem      // taken from the inbox while paused; they precede all that it still holds
+
+	// The users.
+	users       map[membership.UserKey]activeUser // from the machine's Activate to its Passivate
+	passivating map[string]membership.UserKey     // by actor id: stopped, not yet terminated
+	shared      sharedState
 	userProps   *actor.Props
-	spawning    *userActor // the actor that userProps produces
-	users       map[membership.UserKey]activeUser
-	addressKeys int                           // of those, which are no users
-	passivating map[string]membership.UserKey // by actor id: stopped, not yet terminated
-	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
+	spawning    *userActor // the actor that userProps produces; nil outside spawn
+
+	// The queries.
+	pending     map[uint64]pendingQuery // those that await the machine, by ID
 	lastQueryID uint64
-	reader      partition.Reader
-	inbox       *inbox
-	paused      bool        // by the machine
-	deferred    []inboxItem // taken from the inbox while paused
-	dispatcher  *dispatcher
-	timers      partitionTimers
-	callbacks   busCallbacks
-	pausedAt    time.Time // when reading was last paused
-	stopped     bool      // drained or failed: further messages are ignored
 
-	traced     pendingTraces
-	drainStart time.Time // when the drain was requested
-
+	// Background work.
 	backfill  *session.Replay // the running backfill, or nil
-	batchCost time.Duration   // estimated CPU cost of the last batch of background work
-	endTurn   func()          // ends the sweep's turn, if it has one
-	endHold   func()          // ends the takeover's hold on background work
+	batchCost time.Duration   // estimated CPU cost of the last batch
+	published int             // transitions so far, for that estimate
+	endTurn   func()          // ends the sweep's turn, if it has one; never nil
+	endHold   func()          // ends the takeover's hold on background work; idempotent
 
-	published int // transitions
+	// Metrics and tracing.
+	stats       *partitionStats
+	addressKeys int // keys in users that are addresses, and so do not count as users
+	traced      pendingTraces
+	pausedAt    time.Time // when reading was last paused
+	drainStart  time.Time // when the drain was requested
 }
 
 // The partition actor's control messages. drainDue comes from the supervisor, checkpointDue and clockDue from
@@ -81,20 +86,25 @@ type (
 )
 
 func newPartitionActor(n *Node, number int, d *dispatcher) *partitionActor {
+	stats := &n.stats[number]
 	return &partitionActor{
-		node: n, number: number, stats: &n.stats[number],
-		machine: n.newMachine(number),
-		shared: sharedState{
-			evaluator: rules.NewEvaluator(), stats: &n.stats[number], heldOut: n.config.PublishHeldOut,
-			updater: updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
-		},
+		node:        n,
+		number:      number,
+		machine:     n.newMachine(number),
+		dispatcher:  d,
+		inbox:       newInbox(n.config.MailboxMax),
 		users:       make(map[membership.UserKey]activeUser),
 		passivating: make(map[string]membership.UserKey),
-		pending:     make(map[uint64]pendingQuery),
-		inbox:       newInbox(n.config.MailboxMax),
-		dispatcher:  d,
-		endTurn:     func() {},
-		endHold:     n.pacer.hold(),
+		shared: sharedState{
+			evaluator: rules.NewEvaluator(),
+			stats:     stats,
+			updater:   updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
+			heldOut:   n.config.PublishHeldOut,
+		},
+		pending: make(map[uint64]pendingQuery),
+		endTurn: func() {},
+		endHold: n.pacer.hold(),
+		stats:   stats,
 	}
 }
 
@@ -111,30 +121,18 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.feedBackground(ctx, m)
 	case partition.SnapshotsScanned:
 		a.feedScanned(ctx, m)
-	case partition.Input:
+	case partition.Input: // any other, such as the result of a write
 		a.feed(ctx, m)
-	case *actor.Terminated:
-		a.terminated(ctx, m.Who.Id)
-	case clockDue:
-		if now := a.node.config.Now().UnixMilli(); a.timers.due(now) {
-			a.reportTime(ctx, now)
-		} else {
-			a.timers.arm(a.timers.at)
-		}
-	case checkpointDue:
-		a.reportTime(ctx, a.node.config.Now().UnixMilli())
-		a.feed(ctx, partition.CheckpointDue{})
-		a.compareClocks()
-		a.followAddressTraits(ctx)
-		a.timers.checkpointIn(a.node.config.CheckpointEvery)
 	case *partitionQuery:
 		m.serve(a, ctx)
+	case clockDue:
+		a.onClockDue(ctx)
+	case checkpointDue:
+		a.onCheckpointDue(ctx)
 	case drainDue:
-		a.drainStart = time.Now()
-		if !a.stopped {
-			a.stats.set(draining)
-			a.feed(ctx, partition.Drain{})
-		}
+		a.drain(ctx)
+	case *actor.Terminated:
+		a.terminated(ctx, m.Who.Id)
 	case *actor.Started:
 		a.start(ctx)
 	case *actor.Stopping:
@@ -142,8 +140,10 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 	}
 }
 
+// start sets the timers, and has the machine begin the takeover.
 func (a *partitionActor) start(ctx actor.Context) {
-	a.root, a.self = ctx.ActorSystem().Root, ctx.Self()
+	a.root = ctx.ActorSystem().Root
+	a.self = ctx.Self()
 	a.callbacks = a.newCallbacks()
 	a.userProps = userProps(func() *userActor { return a.spawning })
 	a.timers = newPartitionTimers(a.root, a.self, a.node.config.Now)
@@ -153,6 +153,16 @@ func (a *partitionActor) start(ctx actor.Context) {
 	a.stats.set(starting)
 	a.feed(ctx, partition.Start{Now: a.timers.reported})
 }
+
+// deliver is the log reader's callback. It blocks while the inbox is full.
+func (a *partitionActor) deliver(in partition.Input) {
+	if a.inbox.put(in) {
+		a.dispatcher.runInline(func() { a.root.Send(a.self, logDue{}) })
+	}
+}
+
+// post sends the machine an input from any goroutine.
+func (a *partitionActor) post(in partition.Input) { a.root.Send(a.self, in) }
 
 // feed gives the machine an input, and publishes its new status.
 func (a *partitionActor) feed(ctx actor.Context, in partition.Input) {
@@ -174,31 +184,8 @@ func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
 		a.shared.results[i] = nil
 		a.execute(ctx, a.machine.Step(next))
 	}
-	a.shared.results, a.shared.stepped = a.shared.results[:0], a.shared.stepped[:0]
-}
-
-// publishStatus publishes the machine's status for readers on other goroutines.
-func (a *partitionActor) publishStatus() {
-	s := a.machine.Status()
-	if s.Replay.Revision == 0 {
-		a.backfill = nil // it may have been cancelled
-	}
-	if s.Caught || s.Upgrade.UnderWay { // an upgrade needs its scan to catch up
-		a.endHold()
-	}
-	if s.Sweeps == 0 {
-		a.endTurn()
-	}
-	a.stats.setMachineStatus(s, len(a.users)-a.addressKeys)
-	a.stats.onlyUpgrading.Store(s.Upgrade.UnderWay && a.machine.HasRead(s.Goal))
-	a.stats.members.setRules(s.Counted, a.machine.Rules())
-}
-
-// feedBackground feeds the machine a batch of background work, and records its cost for pacing.
-func (a *partitionActor) feedBackground(ctx actor.Context, in partition.Input) {
-	began, published := time.Now(), a.published
-	a.feed(ctx, in)
-	a.batchCost = batchCostOf(time.Since(began), a.published-published)
+	a.shared.results = a.shared.results[:0]
+	a.shared.stepped = a.shared.stepped[:0]
 }
 
 // activeUser is a user's actor or, for a transient user, the state that an actor would hold. Starting and
@@ -208,25 +195,27 @@ type activeUser struct {
 	transient *userActor // nil if pid is set
 }
 
-// activate decodes a user's state, and starts their actor unless they are transient. If the snapshot cannot be
-// decoded, it only reports that to the machine.
+// activate decodes a user's state, which is empty for a new user, and starts their actor unless they are transient.
+// If the snapshot cannot be decoded, it only reports that to the machine.
 func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	if _, ok := a.users[e.Key]; ok {
 		panic(fmt.Sprintf("activate %q, which is active", e.Key))
 	}
-	s, err := a.node.decode(e)
-	if e.State != nil {
-		a.shared.results = append(a.shared.results, partition.Activated{Key: e.Key, Err: err})
+	state, err := a.node.decode(e)
+	if e.State != nil { // the machine does not wait for an empty state
+		a.shared.respond(partition.Activated{Key: e.Key, Err: err})
 	}
 	if err != nil {
 		return
 	}
-	a.stats.activations.Add(1)
-	u := &userActor{shared: &a.shared, state: s, trail: trailOf(e, s), minute: s.Heard() / presenceMinute}
-	u.indexActivated()
-	if address.IsKey(e.Key) {
-		a.addressKeys++
+	u := &userActor{
+		state:  state,
+		shared: &a.shared,
+		trail:  trailOf(e, state),
+		minute: state.Heard() / presenceMinute,
 	}
+	u.indexActivated()
+	a.countActivation(e.Key)
 	if e.Transient {
 		a.users[e.Key] = activeUser{transient: u}
 		return
@@ -282,18 +271,17 @@ func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
 		panic(fmt.Sprintf("passivate %q, which has no actor", key))
 	}
 	delete(a.users, key)
-	if address.IsKey(key) {
-		a.addressKeys--
-	}
-	if u.pid == nil {
+	a.uncountAddress(key)
+	if u.pid == nil { // a transient user has no actor to wait for
 		a.stats.passivations.Add(1)
-		a.shared.results = append(a.shared.results, partition.Passivated{Key: key})
+		a.shared.respond(partition.Passivated{Key: key})
 		return
 	}
 	a.passivating[u.pid.Id] = key
 	ctx.Stop(u.pid) // its mailbox is always empty
 }
 
+// terminated tells the machine that a passivated user's actor has stopped.
 func (a *partitionActor) terminated(ctx actor.Context, id string) {
 	if a.stopped {
 		return
@@ -303,90 +291,34 @@ func (a *partitionActor) terminated(ctx actor.Context, id string) {
 		panic(fmt.Sprintf("user actor %s stopped unexpectedly", id))
 	}
 	delete(a.passivating, id)
-	// The library shortens its slice of children without clearing the last element, which would keep a user
-	// actor in memory.
-	if left := ctx.Children(); len(left) < cap(left) {
-		clear(left[len(left) : len(left)+1])
-	}
+	releaseRemovedChild(ctx)
 	a.stats.passivations.Add(1)
 	a.feed(ctx, partition.Passivated{Key: key})
 }
 
-// post sends the machine an input from any goroutine.
-func (a *partitionActor) post(in partition.Input) { a.root.Send(a.self, in) }
-
-// deliver is the log reader's callback. It blocks while the inbox is full.
-func (a *partitionActor) deliver(in partition.Input) {
-	if a.inbox.put(in) {
-		a.dispatcher.runInline(func() { a.root.Send(a.self, logDue{}) })
+// releaseRemovedChild lets the garbage collector free a terminated child. The library shortens its slice of
+// children without clearing the last element.
+func releaseRemovedChild(ctx actor.Context) {
+	if left := ctx.Children(); len(left) < cap(left) {
+		clear(left[len(left) : len(left)+1])
 	}
 }
 
-// drained ends this actor after a drain. It notifies the supervisor first, so that the handover need not wait
-// for all user actors to terminate.
-func (a *partitionActor) drained(ctx actor.Context) {
-	a.stop()
-	a.handedOver()
-	a.stats.reconciled.Store(a.machine.Status().Reconciled)
-	a.stats.set(drained)
-	a.stats.handOvers.Add(1)
-	ctx.Send(ctx.Parent(), partitionDrained{id: ctx.Self().Id})
-	ctx.Poison(ctx.Self())
-}
-
-// handedOver records and reports a completed handover.
-func (a *partitionActor) handedOver() {
-	now := time.Now()
-	took := now.Sub(a.drainStart)
-	paused := time.Duration(0) // stays 0 if reading had never started
-	if !a.pausedAt.IsZero() {
-		paused = now.Sub(a.pausedAt)
-	}
-	a.node.lastHandOver.Store(&HandOver{Partition: a.number, At: now.UnixMilli(), Took: took.Milliseconds(), Stood: paused.Milliseconds()})
-	a.node.log.Info("partition saved and released", "partition", a.number, "took", took.String(), "stood", paused.String())
-	if o := a.node.config.Observer; o != nil {
-		o.HandedOver(a.number, took, paused)
-	}
-}
-
-// fail ends an actor whose machine cannot continue. The supervisor restarts the partition from the stored checkpoint.
-func (a *partitionActor) fail(ctx actor.Context, reason string) {
-	a.stop()
-	a.stats.set(broken)
-	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: reason})
-}
-
-// stop stops the reader and the timers, and fails the pending queries. It is idempotent.
-func (a *partitionActor) stop() {
-	a.stopped = true
-	a.endHold()
-	for _, q := range a.pending {
-		a.root.Send(q.caller, unavailable{})
-	}
-	clear(a.pending)
-	a.inbox.close()
-	a.dispatcher.close()
-	if x := a.shared.addresses; x != nil {
-		x.closed.Store(true)
-	}
-	a.timers.stop()
-	if a.reader != nil {
-		a.reader.Stop()
-		a.reader = nil
-	}
-}
-
-// recoverPanic reports a panic to the supervisor, which stops this actor and its user actors.
-// Their unsaved state is discarded.
-func (a *partitionActor) recoverPanic(ctx actor.Context) {
-	r := recover()
-	if r == nil {
+// onClockDue tells the machine the time, or sleeps on if the instant that it asked for has not come.
+func (a *partitionActor) onClockDue(ctx actor.Context) {
+	now := a.node.config.Now().UnixMilli()
+	if !a.timers.due(now) {
+		a.timers.arm(a.timers.at)
 		return
 	}
-	s := a.machine.Status()
-	a.node.log.Error("partition failed", "partition", a.number, "seq", s.Seq, "reason", r,
-		"message", fmt.Sprintf("%T", ctx.Message()), "state", s, "stack", string(debug.Stack()))
-	if !a.stopped {
-		a.fail(ctx, fmt.Sprint(r))
-	}
+	a.reportTime(ctx, now)
+}
+
+// onCheckpointDue lets the machine start a checkpoint, and runs the actor's own periodic checks.
+func (a *partitionActor) onCheckpointDue(ctx actor.Context) {
+	a.reportTime(ctx, a.node.config.Now().UnixMilli())
+	a.feed(ctx, partition.CheckpointDue{})
+	a.compareClocks()
+	a.followAddressTraits(ctx)
+	a.timers.checkpointIn(a.node.config.CheckpointEvery)
 }

@@ -2,30 +2,23 @@ package actors
 
 import (
 	"fmt"
-	"math"
-	"runtime/debug"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // supervisorName is the supervisor's actor id. It is the same on every node.
 const supervisorName = "partitions"
 
-// restartDelay is the delay before a failed partition's first restart. It doubles with each further one.
-const restartDelay = 100 * time.Millisecond
-
 // supervisor is the parent actor of the node's partitions. It starts and stops them as the cluster decides, and
 // restarts those that fail. It also routes each user's queries to the owning partition, so that the address
-// stays valid while partition actors come and go.
+// stays valid while partition actors come and go. supervisor_restart.go handles the failures.
 type supervisor struct {
 	node       *Node
-	partitions []*supervised          // by number
+	partitions []*supervised          // by number; all of them, whichever node owns them
 	byID       map[string]*supervised // by actor id, until the actor terminates
 	revision   uint64                 // newest announced revision of the definitions
 	closed     bool                   // no partition may start any more
@@ -71,34 +64,31 @@ func newSupervisor(n *Node) *supervisor {
 func (s *supervisor) Receive(ctx actor.Context) {
 	defer s.recoverPanic()
 	switch m := ctx.Message().(type) {
-	case *partitionQuery:
-		s.forward(ctx, m.partition)
-	case partition.RevisionAvailable:
-		s.broadcastRevision(ctx, m)
+	// The cluster's decisions.
 	case assignPartition:
 		s.assign(ctx, s.partitions[m.number])
 	case handOverPartition:
 		s.handOver(ctx, s.partitions[m.number], m.released)
 	case dropPartition:
 		s.drop(ctx, s.partitions[m.number])
-	case partitionDrained: // its actors have yet to terminate, but do no more work
-		if p := s.byID[m.id]; p != nil {
-			p.release()
-		}
+
+	// Messages for the partition actors.
+	case *partitionQuery:
+		s.forward(ctx, m.partition)
+	case partition.RevisionAvailable:
+		s.broadcastRevision(ctx, m)
+
+	// The end of a partition actor, or of all.
+	case partitionDrained:
+		s.releaseDrained(m.id)
 	case partitionFailed:
 		s.stopFailed(ctx, m)
-	case restartDue:
-		s.restart(ctx, s.partitions[m.number])
 	case *actor.Terminated:
 		s.terminated(ctx, m.Who.Id)
+	case restartDue:
+		s.restart(ctx, s.partitions[m.number])
 	case stopAll:
 		s.stopAll(ctx)
-	}
-}
-
-func (s *supervisor) recoverPanic() {
-	if r := recover(); r != nil {
-		s.node.fail(fmt.Errorf("the partition supervisor panicked: %v\n%s", r, debug.Stack()))
 	}
 }
 
@@ -115,6 +105,33 @@ func (s *supervisor) assign(ctx actor.Context, p *supervised) {
 	}
 }
 
+// spawn starts the partition's actor under a new name, and tells it the newest revision of the definitions.
+func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
+	p.generation++
+	p.failure = ""
+	p.stopping = false
+	s.node.stats[p.number].reset()
+	s.node.stats[p.number].set(starting)
+
+	name := strconv.Itoa(p.number) + "-" + strconv.Itoa(p.generation)
+	pid, err := ctx.SpawnNamed(s.partitionProps(p.number), name)
+	if err != nil {
+		panic(fmt.Sprintf("partition %d: %v", p.number, err))
+	}
+	p.pid = pid
+	s.byID[pid.Id] = p
+	if s.revision > 0 {
+		ctx.Send(pid, partition.RevisionAvailable{Revision: s.revision})
+	}
+}
+
+// partitionProps returns the props of one partition actor, which has a dispatcher of its own.
+func (s *supervisor) partitionProps(number int) *actor.Props {
+	d := newDispatcher()
+	produce := func() actor.Actor { return newPartitionActor(s.node, number, d) }
+	return actor.PropsFromProducer(produce, actor.WithDispatcher(d))
+}
+
 // handOver drains a partition and then calls released. A partition without an actor has nothing to save: the
 // next owner replays its unfinished work.
 func (s *supervisor) handOver(ctx actor.Context, p *supervised, released func()) {
@@ -126,6 +143,14 @@ func (s *supervisor) handOver(ctx actor.Context, p *supervised, released func())
 	case !p.stopping:
 		p.stopping = true
 		ctx.Send(p.pid, drainDue{})
+	}
+}
+
+// releaseDrained ends a handover as soon as the partition is saved. Its actors have yet to terminate, but do no
+// more work.
+func (s *supervisor) releaseDrained(id string) {
+	if p := s.byID[id]; p != nil {
+		p.release()
 	}
 }
 
@@ -173,38 +198,12 @@ func (s *supervisor) divideCache(ctx actor.Context) {
 		}
 	}
 	share := max(1, s.node.config.SessionsMax/max(1, n))
-	if s.node.cacheShare.Swap(int64(share)) == int64(share) {
+	before := s.node.cacheShare.Swap(int64(share))
+	if before == int64(share) {
 		return
 	}
 	for _, p := range s.byID {
 		ctx.Send(p.pid, partition.Resize{SessionsMax: share})
-	}
-}
-
-func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
-	p.generation++
-	p.failure, p.stopping = "", false
-	s.node.stats[p.number].reset()
-	s.node.stats[p.number].set(starting)
-	t := newDispatcher()
-	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(s.node, p.number, t) }, actor.WithDispatcher(t))
-	pid, err := ctx.SpawnNamed(props, strconv.Itoa(p.number)+"-"+strconv.Itoa(p.generation))
-	if err != nil {
-		panic(fmt.Sprintf("partition %d: %v", p.number, err))
-	}
-	p.pid = pid
-	s.byID[pid.Id] = p
-	if s.revision > 0 {
-		ctx.Send(pid, partition.RevisionAvailable{Revision: s.revision})
-	}
-}
-
-// stopFailed stops a failed partition's actor. That may have terminated already, because Terminated overtakes
-// the messages that the actor sent before.
-func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
-	if p := s.byID[m.id]; p != nil {
-		p.failure = m.reason
-		ctx.Stop(p.pid)
 	}
 }
 
@@ -217,6 +216,7 @@ func (s *supervisor) forward(ctx actor.Context, number int) {
 	ctx.Forward(s.partitions[number].pid)
 }
 
+// broadcastRevision tells all partition actors of a new revision of the definitions.
 func (s *supervisor) broadcastRevision(ctx actor.Context, m partition.RevisionAvailable) {
 	if m.Revision <= s.revision {
 		return
@@ -239,7 +239,7 @@ func (s *supervisor) terminated(ctx actor.Context, id string) {
 		s.notifyIfStopped()
 	case !p.assigned:
 		s.cleanUp(ctx, p)
-	case p.stopping:
+	case p.stopping: // it was assigned again while it stopped
 		p.release()
 		s.spawn(ctx, p)
 	case p.failure == "":
@@ -247,37 +247,6 @@ func (s *supervisor) terminated(ctx actor.Context, id string) {
 	default:
 		s.restartLater(ctx, p)
 	}
-}
-
-// restartLater schedules a failed partition's restart from its checkpoint. Too many failures fail the node,
-// because their cause is probably a message in the log that every replay meets again.
-func (s *supervisor) restartLater(ctx actor.Context, p *supervised) {
-	cfg := s.node.config
-	now := time.Now()
-	p.failures = append(p.failures, now)
-	for now.Sub(p.failures[0]) > cfg.RestartsPer {
-		p.failures = p.failures[1:]
-	}
-	if n := len(p.failures); n > cfg.RestartsMax {
-		s.node.stats[p.number].set(failed)
-		firstLine, _, _ := strings.Cut(p.failure, "\n")
-		s.node.fail(fmt.Errorf("%w: partition %d, %d times in %v: %s",
-			ErrPartitionFailed, p.number, n, cfg.RestartsPer, firstLine))
-		return
-	}
-	root, self := ctx.ActorSystem().Root, ctx.Self()
-	delay := retry.Backoff(len(p.failures)-1, restartDelay, math.MaxInt64) // bounded by RestartsMax
-	p.timer = time.AfterFunc(delay, func() { root.Send(self, restartDue{p.number}) })
-}
-
-func (s *supervisor) restart(ctx actor.Context, p *supervised) {
-	p.timer = nil
-	if s.closed || !p.assigned || p.pid != nil {
-		return
-	}
-	s.node.stats[p.number].restarts.Add(1)
-	s.node.log.Warn("restarting partition from its checkpoint", "partition", p.number, "life", p.generation+1)
-	s.spawn(ctx, p)
 }
 
 // stopAll stops all partitions without saving, and prevents further starts.
@@ -311,14 +280,14 @@ func (h assignmentHandler) send(message any) {
 
 func (h assignmentHandler) Take(number int) {
 	h.node.stats[number].assign()
-	h.send(assignPartition{number})
+	h.send(assignPartition{number: number})
 }
 
 func (h assignmentHandler) HandOver(number int, released func()) {
-	h.send(handOverPartition{number, released})
+	h.send(handOverPartition{number: number, released: released})
 }
 
-func (h assignmentHandler) Drop(number int) { h.send(dropPartition{number}) }
+func (h assignmentHandler) Drop(number int) { h.send(dropPartition{number: number}) }
 
 func (h assignmentHandler) Fenced(cause error) {
 	h.node.stopping.Store(true)

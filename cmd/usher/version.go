@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,9 +11,10 @@ import (
 
 func newVersion(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "version",
-		Short:   "Print the version of this program",
-		Long:    "Print the version of Usher and of Go, and the evaluation version.",
+		Use:   "version",
+		Short: "Print the version of this program",
+		Long: `Print the version of Usher and of Go, and the evaluation version. A build from
+after a release adds "+dev" to its number. The commit follows if it is known.`,
 		Example: "  usher version --json",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -25,5 +27,9 @@ func newVersion(term *terminal) *cobra.Command {
 }
 
 func versionLine(v node.Build) string {
-	return fmt.Sprintf("usher %s (%s, evaluation %d)", v.Version, v.Go, v.Evaluation)
+	commit := ""
+	if short := fmt.Sprintf("%.8s", v.Commit); !strings.Contains(v.Version, short) {
+		commit = "commit " + short + ", "
+	}
+	return fmt.Sprintf("usher %s (%s%s, evaluation %d)", v.Version, commit, v.Go, v.Evaluation)
 }

@@ -141,7 +141,7 @@ func (r *restorer) overwrite(ctx context.Context, f *File, phase Phase) error {
 			if isLog(s.Name) {
 				config["subjects"] = r.conn.Restoration().PausedSubjects(s.Name)
 			}
-			err = upload(ctx, r.conn.NATS(), s.Name, config, func(to io.Writer) error { return r.read(f, s, phase, to, copyRaw) })
+			err = upload(ctx, r.conn, s.Name, config, func(to io.Writer) error { return r.read(f, s, phase, to, copyRaw) })
 		}
 		if err != nil {
 			return fmt.Errorf("restore %s: %w", s.Name, err)

@@ -66,9 +66,9 @@ func (r *restorer) trialStream(ctx context.Context, s *Stream, credit *footprint
 		}
 		return r.read(r.file, s, Verifying, to, copyRaw)
 	}
-	if err = upload(ctx, r.conn.NATS(), name, config, produce); errors.Is(err, errUnlimited) && s.settings().MaxBytes > 0 {
+	if err = upload(ctx, r.conn, name, config, produce); errors.Is(err, errUnlimited) && s.settings().MaxBytes > 0 {
 		config["max_bytes"] = s.settings().MaxBytes
-		err = upload(ctx, r.conn.NATS(), name, config, produce)
+		err = upload(ctx, r.conn, name, config, produce)
 	}
 	if err != nil {
 		return err

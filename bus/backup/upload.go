@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
@@ -33,6 +35,8 @@ const (
 	// usage, which it does every ten seconds. Until then a stream cannot be placed.
 	placementAttemptsMax = 30
 	placementPause       = 500 * time.Millisecond
+	// uploadAttemptsMax bounds the uploads of a stream whose folder is busy.
+	uploadAttemptsMax = 50
 )
 
 // JetStream's refusals of a stream.
@@ -68,10 +72,30 @@ func checkPermission(nc *nats.Conn) error {
 	return nil
 }
 
-// upload creates a stream from the archive that produce writes. If it fails or ctx
+// folderWasBusy reports whether a restore failed on a race in nats-server. It renames a new stream's folder while
+// another goroutine lists it, which Windows refuses. The system's part of the message may be in any language.
+func folderWasBusy(err error) bool {
+	refusal, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && strings.Contains(refusal.Description, "error purging stream: rename ")
+}
+
+// upload creates a stream from the archive that produce writes, which it may call again. If it fails or ctx
 // ends, the server has stopped writing when it returns, so the caller can delete the
 // partial stream.
-func upload(ctx context.Context, nc *nats.Conn, name string, config streamConfig, produce func(io.Writer) error) error {
+func upload(ctx context.Context, conn *bus.Conn, name string, config streamConfig, produce func(io.Writer) error) error {
+	for attempt := 1; ; attempt++ {
+		err := uploadOnce(ctx, conn.NATS(), name, config, produce)
+		if !folderWasBusy(err) || attempt == uploadAttemptsMax {
+			return err
+		}
+		// An abandoned delete could hit a restored stream.
+		if err := conn.Restoration().DeleteStream(context.WithoutCancel(ctx), name); err != nil {
+			return err
+		}
+	}
+}
+
+func uploadOnce(ctx context.Context, nc *nats.Conn, name string, config streamConfig, produce func(io.Writer) error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

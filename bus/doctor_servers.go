@@ -242,7 +242,7 @@ func (e *examination) certificates(server string, chain []*x509.Certificate, now
 		}
 		e.add(Warning, checkReach, server,
 			fmt.Sprintf("its TLS certificate expires at %s, and no client can connect after that", c.NotAfter.UTC().Format(time.RFC3339)),
-			"give the server a renewed certificate, and restart it; with the folders of `usher cluster`, see `usher cluster renew --help`")
+			"give the server a renewed certificate, and reload it if it is a stock nats-server; with the folders of `usher cluster`, see `usher cluster renew --help`")
 		return
 	}
 }

@@ -2,16 +2,14 @@ package e2e_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testterminal"
 )
 
 // TestTerminalIsLeftAlone runs a command in a terminal that never responds, like those of containers and CI.
@@ -22,7 +20,7 @@ func TestTerminalIsLeftAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours, theirs := openTerminal(t)
+	ours, theirs := testterminal.Open(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "version")
@@ -40,28 +38,4 @@ func TestTerminalIsLeftAlone(t *testing.T) {
 	if got := string(written[:n]); !strings.HasPrefix(got, "usher ") || strings.Contains(got, "\x1b") {
 		t.Errorf("usher version wrote %q to the terminal, want its line and nothing else", got)
 	}
-}
-
-// openTerminal returns both ends of a new terminal.
-func openTerminal(t *testing.T) (ours, theirs *os.File) {
-	t.Helper()
-	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = ours.Close() })
-	fd := int(ours.Fd())
-	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	theirs, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = theirs.Close() })
-	return ours, theirs
 }

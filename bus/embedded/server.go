@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/filelock"
+	"github.com/usher-audiences/usher/internal/base/keypair"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/broker/storedir"
 )
@@ -70,7 +71,8 @@ type Config struct {
 	User, Password                                        string
 	Token                                                 string
 	ProducerPassword, SubscriberPassword, GatewayPassword string
-	// TLSCert and TLSKey are paths of PEM files. With TLSCA, clients must present a certificate signed by it.
+	// TLSCert and TLSKey are paths of PEM files, which new connections read again. With TLSCA, clients must present a
+	// certificate signed by it.
 	TLSCert, TLSKey, TLSCA string
 	// Open allows a non-loopback address without TLS and, if no token or user is set, without authentication.
 	// Use it where something else restricts access, such as a container's network.
@@ -282,6 +284,11 @@ func (c *Config) options() (*server.Options, error) {
 		if err != nil {
 			return nil, fmt.Errorf("TLS certificate %s with key %s: %w", c.TLSCert, c.TLSKey, err)
 		}
+		pair, err := keypair.Load(c.TLSCert, c.TLSKey, c.Logger)
+		if err != nil {
+			return nil, fmt.Errorf("TLS certificate: %w", err)
+		}
+		pair.Present(conf)
 		opts.TLS, opts.TLSConfig, opts.TLSVerify = true, conf, c.TLSCA != ""
 	}
 	return opts, nil

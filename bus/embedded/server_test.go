@@ -1,26 +1,21 @@
 package embedded_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil/testcert"
 )
 
 func start(t *testing.T, cfg embedded.Config) *embedded.Server {
@@ -156,7 +151,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 
 func TestExposureIsRefused(t *testing.T) {
 	t.Parallel()
-	cert, key := certificate(t)
+	cert, key := testcert.New(t)
 	for name, tt := range map[string]struct {
 		cfg  embedded.Config
 		want bool
@@ -203,7 +198,7 @@ func TestConfigIsChecked(t *testing.T) {
 // TestAuthentication checks tokens and passwords over TLS.
 func TestAuthentication(t *testing.T) {
 	t.Parallel()
-	cert, key := certificate(t)
+	cert, key := testcert.New(t)
 	pool := x509.NewCertPool()
 	text, err := os.ReadFile(cert)
 	if err != nil || !pool.AppendCertsFromPEM(text) {
@@ -255,35 +250,4 @@ func file(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return path
-}
-
-// certificate creates a self-signed certificate for this machine.
-func certificate(t *testing.T) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		DNSNames: []string{"localhost"},
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certFile, keyFile = filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
-	for path, block := range map[string]*pem.Block{
-		certFile: {Type: "CERTIFICATE", Bytes: cert}, keyFile: {Type: "PRIVATE KEY", Bytes: private},
-	} {
-		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return certFile, keyFile
 }

@@ -29,10 +29,11 @@ func labelsOf(t *testing.T, r *prometheus.Registry) map[string][]string {
 		t.Fatal(err)
 	}
 	known := map[string][]string{"up": {"job", "instance"}}
-	for name, label := range map[string]string{ // of other exporters, and of the process on Linux
+	for name, label := range map[string]string{ // of other exporters, of the process on Linux, and of cmd/usher
 		"node_filesystem_avail_bytes": "mountpoint", "node_filesystem_size_bytes": "mountpoint",
 		"kubelet_volume_stats_available_bytes": "persistentvolumeclaim", "kubelet_volume_stats_capacity_bytes": "persistentvolumeclaim",
-		"process_start_time_seconds": "instance",
+		"process_start_time_seconds":          "instance",
+		"usher_certificate_remaining_seconds": "flag", "usher_certificate_validity_seconds": "flag",
 	} {
 		known[name] = []string{label}
 	}

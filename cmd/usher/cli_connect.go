@@ -24,6 +24,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
+	"github.com/usher-audiences/usher/internal/base/keypair"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
@@ -45,7 +46,8 @@ type connFlags struct {
 	tlsCert  string
 	tlsKey   string
 
-	installation string // the expected name, if any
+	installation string       // the expected name, if any
+	tlsLog       *slog.Logger // for renewals of the client certificate; may be nil
 }
 
 // addClientFlags adds the flags of a command that needs a running
@@ -202,11 +204,11 @@ func (a *connFlags) tlsConfig() (*tls.Config, error) {
 		return nil, usagef("--tls-cert and --tls-key must be given together")
 	}
 	if a.tlsCert != "" {
-		pair, err := tls.LoadX509KeyPair(a.tlsCert, a.tlsKey)
+		pair, err := keypair.Load(a.tlsCert, a.tlsKey, a.tlsLog)
 		if err != nil {
 			return nil, usagef("--tls-cert: %w", err)
 		}
-		config.Certificates = []tls.Certificate{pair}
+		pair.Present(config)
 	}
 	return config, nil
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/ops/service"
 )
 
 // The exit codes.
@@ -100,6 +102,16 @@ func untilHangUp(ctx context.Context) (_ context.Context, stop func()) {
 		return ctx, func() {}
 	}
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
+// asService lets a command that runs until it is stopped survive SIGHUP. If its terminal closes, the context ends.
+func asService(ctx context.Context, log *slog.Logger) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stopWatching := service.WatchHangUps(log, func() { cancel(&interruption{syscall.SIGHUP}) })
+	return ctx, func() {
+		stopWatching()
+		cancel(nil)
+	}
 }
 
 // endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -164,12 +165,15 @@ systemd units run the same as two processes: "usher cluster server FOLDER" and
 			if err := flags.check(cmd); err != nil {
 				return err
 			}
-			nats, err := clusterdir.StartServer(args[0])
+			log := newLogger(term, flags.logFormat)
+			ctx, stop := asService(cmd.Context(), log)
+			defer stop()
+			nats, err := startHostServer(args[0], log)
 			if err != nil {
 				return err
 			}
 			term.say("the node starts once NATS has a leader; the first time, that needs all hosts")
-			err = serve(cmd.Context(), term, flags)
+			err = serve(ctx, term, flags)
 			return errors.Join(err, nats.Stop())
 		},
 	}
@@ -179,26 +183,39 @@ systemd units run the same as two processes: "usher cluster server FOLDER" and
 	return cmd
 }
 
-func newClusterServer(*terminal) *cobra.Command {
+func newClusterServer(term *terminal) *cobra.Command {
 	return &cobra.Command{
 		Use:   "server FOLDER",
 		Short: "Run only a host's NATS server",
 		Long: `Run the NATS server of a host's folder, as "nats-server -c nats.conf" does in
-that folder. It reads its configuration and certificates only at start.`,
+that folder. It reads its configuration only at start. New connections get a
+renewed certificate without a restart.`,
 		Example: `  usher cluster server prod/n1`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkHostFolder(args[0]); err != nil {
 				return err
 			}
-			nats, err := clusterdir.StartServer(args[0])
+			log := newLogger(term, "text")
+			ctx, stop := asService(cmd.Context(), log)
+			defer stop()
+			nats, err := startHostServer(args[0], log)
 			if err != nil {
 				return err
 			}
-			<-cmd.Context().Done()
-			return errors.Join(nats.Stop(), endedBySignal(cmd.Context()))
+			<-ctx.Done()
+			return errors.Join(nats.Stop(), endedBySignal(ctx))
 		},
 	}
+}
+
+// startHostServer makes a wrong configuration a usage error, after which systemd does not restart the server.
+func startHostServer(folder string, log *slog.Logger) (*clusterdir.Server, error) {
+	nats, err := clusterdir.StartServer(folder, log)
+	if errors.Is(err, clusterdir.ErrConfiguration) {
+		return nil, &usageError{err: err}
+	}
+	return nats, err
 }
 
 func checkHostFolder(folder string) error {
@@ -216,7 +233,8 @@ func newClusterRenew(term *terminal) *cobra.Command {
 		Long: `Replace ca.pem and cert.pem in every folder of --dir. The new certificates are
 valid for two years. Keys and passwords do not change.
 
-Copy both files to each host and client, and restart one at a time. Old and new
+Copy both files to each host and client. Usher's own processes use the new
+certificate without a restart; reload or restart other programs. Old and new
 certificates work together until the old ones expire.`,
 		Example: `  usher cluster renew --dir prod`,
 		Args:    cobra.NoArgs,
@@ -226,7 +244,7 @@ certificates work together until the old ones expire.`,
 				return remedies{{clusterdir.ErrNoAuthority, "pass the --dir of `usher cluster init`"}}.addTo(err)
 			}
 			term.say("renewed the certificates in %s until %s", dir, result.Expires.Format(time.DateOnly))
-			term.say("  copy ca.pem and cert.pem to each host and client, and restart one at a time")
+			term.say("  copy ca.pem and cert.pem to each host and client; only programs other than usher need a restart")
 			return nil
 		},
 	}

@@ -54,9 +54,13 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 			if err := flags.complete(); err != nil {
 				return err
 			}
-			err := runForward(cmd.Context(), term, &flags)
-			if cmd.Context().Err() != nil {
-				return endedBySignal(cmd.Context())
+			log := newLogger(term, flags.logFormat)
+			flags.config.Logger, flags.tlsLog = log, log
+			ctx, stop := asService(cmd.Context(), log)
+			defer stop()
+			err := runForward(ctx, term, &flags)
+			if ctx.Err() != nil {
+				return endedBySignal(ctx)
 			}
 			return err
 		},
@@ -121,6 +125,7 @@ func (o *forwardFlags) sourceFlags() *connFlags {
 	if s == (connFlags{}) {
 		return &o.connFlags
 	}
+	s.tlsLog = o.tlsLog
 	if s.url == "" {
 		s.url, s.tlsCA = o.url, cmp.Or(s.tlsCA, o.tlsCA)
 		if s.tlsCert == "" && s.tlsKey == "" {
@@ -155,7 +160,6 @@ func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error 
 	}
 	defer from.Close()
 	config := flags.config
-	config.Logger = newLogger(term, flags.logFormat)
 	if config.Placeholders, err = flags.placeholders.resolve(ctx, term, &flags.connFlags); err != nil {
 		return err
 	}

@@ -135,9 +135,16 @@ after decompression and 10,000 events; an event may hold 32 KiB.`,
 func runGateway(ctx context.Context, term *terminal, flags *standaloneFlags) (err error) {
 	defer tuning.ForProducer(os.Getenv)()
 	log := newLogger(term, flags.logFormat)
+	ctx, stop := asService(ctx, log)
+	defer stop()
 	if _, err := flags.events.certificate(log); err != nil { // fail before waiting for a server
 		return err
 	}
+	certificates, err := newCertificateMetrics(&flags.connFlags, &flags.events)
+	if err != nil {
+		return err
+	}
+	flags.tlsLog = log
 	cfg, err := flags.busConfig()
 	if err != nil {
 		return err
@@ -166,6 +173,7 @@ func runGateway(ctx context.Context, term *terminal, flags *standaloneFlags) (er
 	}
 	banner := "usher gateway is ready\n  events     " + open.URL
 	if metrics != nil {
+		open.Metrics.MustRegister(certificates)
 		metrics.Serve(open.Metrics.Handler())
 		banner += "\n  metrics    " + metrics.URL() + "/metrics"
 	}

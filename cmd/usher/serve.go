@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control/auth/sso"
 	"github.com/usher-audiences/usher/internal/ops/repeats"
+	"github.com/usher-audiences/usher/internal/ops/service"
 	"github.com/usher-audiences/usher/internal/ops/tracing"
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
@@ -54,7 +55,9 @@ GOMEMLIMIT to override that.`,
 			if err := flags.check(cmd); err != nil {
 				return err
 			}
-			return serve(cmd.Context(), term, flags)
+			ctx, stop := asService(cmd.Context(), newLogger(term, flags.logFormat))
+			defer stop()
+			return serve(ctx, term, flags)
 		},
 	}
 	flags.add(cmd)
@@ -127,6 +130,7 @@ func (s *server) run(ctx context.Context) error {
 	}
 	s.folder.Flush()
 	s.banner(ctx)
+	s.notifyReady()
 	tick := time.NewTicker(tuning.Interval)
 	defer tick.Stop()
 	for {
@@ -139,6 +143,17 @@ func (s *server) run(ctx context.Context) error {
 		case <-s.node.Failed():
 			return s.stopReason(ctx, s.node.Err())
 		}
+	}
+}
+
+// notifyReady ends the `systemctl start` of a unit of Type=notify.
+func (s *server) notifyReady() {
+	socket, _ := s.term.env("NOTIFY_SOCKET")
+	if socket == "" {
+		return
+	}
+	if err := service.NotifyReady(socket); err != nil {
+		s.log.Warn("could not tell systemd that the node is ready", "err", err)
 	}
 }
 
@@ -155,6 +170,10 @@ func (s *server) stopReason(ctx context.Context, err error) error {
 
 func (s *server) start(ctx context.Context) error {
 	cfg, err := s.flags.nodeConfig(s.log)
+	if err != nil {
+		return err
+	}
+	certificates, err := newCertificateMetrics(&s.flags.connFlags, &s.flags.gateways)
 	if err != nil {
 		return err
 	}
@@ -194,6 +213,9 @@ func (s *server) start(ctx context.Context) error {
 	if s.node, err = node.Start(ctx, cfg); err != nil {
 		return s.flags.withRemedy(explainStart(err, s.flags.external))
 	}
+	if err := s.node.RegisterMetrics(certificates); err != nil {
+		return err
+	}
 	partitions := 0 // only an embedded server's partitions use this process's file descriptors
 	if !s.flags.external {
 		partitions = s.node.Installation().Partitions
@@ -223,6 +245,9 @@ func explainStart(err error, external bool) error {
 			remedy = "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"
 		}
 		return &remedyError{fmt.Errorf("--listen: %w", err), remedy}
+	}
+	if errors.Is(err, bus.ErrFixed) { // a restart cannot help, and the exit code tells systemd so
+		return &usageError{err: err}
 	}
 	restore := "with `usher restore FILE --data DIR` into another directory (docs/backup.md)"
 	if external {

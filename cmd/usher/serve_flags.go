@@ -282,6 +282,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 		}
 		return cfg, nil
 	}
+	s.tlsLog = log
 	external, err := s.busConfig()
 	external.Logger, external.ConnectPatience = log, s.wait
 	cfg.NATS = &external

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -84,6 +85,9 @@ func (s *server) gatewayURL() string {
 // anything else starts.
 func listen(flag, address string) (*listener.Listener, error) {
 	l, err := net.Listen("tcp", address)
+	if errors.As(err, new(*net.AddrError)) {
+		return nil, usagef("--%s %q: expected HOST:PORT, such as 127.0.0.1:8080", flag, address)
+	}
 	if err != nil {
 		return nil, &remedyError{fmt.Errorf("--%s: %w", flag, err), fmt.Sprintf("the port may be in use; choose another address with --%s, or disable it with --%s ''", flag, flag)}
 	}

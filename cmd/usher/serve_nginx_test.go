@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testcert"
 )
 
 // TestBehindNginx tries every route through a real nginx on loopback.
@@ -70,7 +71,7 @@ func startNginx(t *testing.T, server string, i *installation) httpCaller {
 	}
 	address := free.Addr().String()
 	_ = free.Close()
-	cert, key := certificate(t)
+	cert, key := testcert.New(t)
 	for documented, actual := range map[string]string{
 		"listen 443": "listen " + address, "/etc/usher/cert.pem": cert, "/etc/usher/key.pem": key, "http://127.0.0.1:8081": i.http,
 	} {

@@ -95,16 +95,19 @@ func TestServeAgain(t *testing.T) {
 	begin(t, "", nil, "watch", "buyers", "--members", "--nats", url).out.await(t, "entered buyers +u ")
 	interrupt(t, again)
 
-	for _, tt := range []struct{ flag, value, want string }{
-		{"--partitions", "3", "use 2,"},
-		{"--forget-keys", "300h", "use 200h0m0s,"},
-		{"--no-activity", "Heartbeat", "--change-no-activity"},
-		{"--change-no-activity", "--no-activity=*", "must not match every event"},
-		{"--keep", "180h", "must be shorter than 176h0m0s"},
+	for _, tt := range []struct {
+		flag, value, want string
+		code              int
+	}{
+		{"--partitions", "3", "use 2,", exitUsage},
+		{"--forget-keys", "300h", "use 200h0m0s,", exitUsage},
+		{"--no-activity", "Heartbeat", "--change-no-activity", exitUsage},
+		{"--change-no-activity", "--no-activity=*", "must not match every event", exitFailed},
+		{"--keep", "180h", "must be shorter than 176h0m0s", exitUsage},
 	} {
 		code, _, said := usherRun(t, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", data, tt.flag, tt.value)
-		if code != exitFailed || !strings.Contains(said, tt.want) {
-			t.Errorf("serve with %s %s: exit code %d, want %d with %q\n%s", tt.flag, tt.value, code, exitFailed, tt.want, said)
+		if code != tt.code || !strings.Contains(said, tt.want) {
+			t.Errorf("serve with %s %s: exit code %d, want %d with %q\n%s", tt.flag, tt.value, code, tt.code, tt.want, said)
 		}
 	}
 }

@@ -112,6 +112,12 @@ func syncTraits(ctx context.Context, term *terminal, flags syncFlags, source str
 	if flags.dryRun {
 		return s.preview(ctx)
 	}
+	if next != nil {
+		flags.tlsLog = newLogger(term, "text")
+		var stop func()
+		ctx, stop = asService(ctx, flags.tlsLog)
+		defer stop()
+	}
 	client, err := flags.client(usher.WithPacing())
 	if err != nil {
 		return err

@@ -61,6 +61,7 @@ docs/reference/destinations.md.`,
 			if err != nil {
 				return err
 			}
+			flags.tlsLog = log
 			client, err := flags.client()
 			if err != nil {
 				return err
@@ -70,7 +71,9 @@ docs/reference/destinations.md.`,
 				return flags.withRemedy(changeWebhooks(cmd.Context(), term, client.Conn(), hooks, &flags))
 			}
 			defer natslink.StartMonitor(client.Conn(), log, natslink.Always(natslink.ReachLeader)).Stop()
-			return flags.withRemedy(runWebhooks(cmd.Context(), term, client.Conn(), hooks))
+			ctx, stop := asService(cmd.Context(), log)
+			defer stop()
+			return flags.withRemedy(runWebhooks(ctx, term, client.Conn(), hooks))
 		},
 	}
 	flags.addClientFlags(cmd)

@@ -49,6 +49,15 @@ groups:
           summary: 'The disk of a NATS server is nearly full'
           description: '{{ $labels.mountpoint }}{{ $labels.persistentvolumeclaim }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} free.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDiskFilling'
+      # As in `usher doctor`: the last 60 days of two years. An automatic renewal happens earlier.
+      - alert: UsherCertificateExpiring
+        expr: 'usher_certificate_remaining_seconds < usher_certificate_validity_seconds / 12'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A TLS certificate expires soon, or has expired'
+          description: 'The --{{ $labels.flag }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left. After that, new connections fail.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherCertificateExpiring'
       - alert: UsherDown
         expr: 'up{job=~"usher.*", job!~".*-gateway"} == 0'
         for: 1m

@@ -287,3 +287,21 @@ tests:
               summary: The disk of a NATS server is nearly full
               description: 'nats-js-nats-0 on k has 2% free.'
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDiskFilling
+
+  - name: a certificate alerts in the last twelfth of its validity, until it is renewed
+    interval: 1m
+    input_series:
+      - {series: 'usher_certificate_remaining_seconds{job="usher", instance="a", flag="tls-cert"}', values: '5184000x9 63072000x9'}
+      - {series: 'usher_certificate_validity_seconds{job="usher", instance="a", flag="tls-cert"}', values: '63072000x19'}
+      - {series: 'usher_certificate_remaining_seconds{job="usher-gateway", instance="g", flag="https-cert"}', values: '2592000x19'}
+      - {series: 'usher_certificate_validity_seconds{job="usher-gateway", instance="g", flag="https-cert"}', values: '7776000x19'}
+    alert_rule_test:
+      - alertname: UsherCertificateExpiring
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: usher, instance: a, flag: tls-cert}
+            exp_annotations:
+              summary: A TLS certificate expires soon, or has expired
+              description: 'The --tls-cert of a has 60d 0h 0m 0s left. After that, new connections fail.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherCertificateExpiring
+      - {alertname: UsherCertificateExpiring, eval_time: 11m, exp_alerts: []}

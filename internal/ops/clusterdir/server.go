@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,6 +17,9 @@ import (
 
 // ErrNoServer is wrapped by the error for a folder that is not a host's.
 var ErrNoServer = errors.New("has no " + serverFile)
+
+// ErrConfiguration is wrapped by the error for a server's configuration that is invalid, or names an unreadable file.
+var ErrConfiguration = errors.New("NATS configuration")
 
 // listenMax bounds the wait for a server's ports, which open after it has recovered its streams.
 const listenMax = time.Minute
@@ -42,13 +46,14 @@ func CheckHostFolder(folder string) error {
 }
 
 // StartServer starts the server of a host's folder, and does not wait for the other hosts. As in nats-server,
-// the log goes to standard error, and a fatal error such as a port in use ends the process.
+// the log goes to standard error, and a fatal error such as a port in use ends the process. Renewals of the
+// certificates go to log.
 //
 // It briefly changes the working directory, so nothing else may run meanwhile.
-func StartServer(folder string) (*Server, error) {
-	options, err := readOptions(folder)
+func StartServer(folder string, log *slog.Logger) (*Server, error) {
+	options, err := readOptions(folder, log)
 	if err != nil {
-		return nil, fmt.Errorf("NATS configuration in %s: %w", folder, err)
+		return nil, fmt.Errorf("%w in %s: %w", ErrConfiguration, folder, err)
 	}
 	options.NoSigs = true
 	options.Logtime = true // the default of nats-server
@@ -77,7 +82,7 @@ func StartServer(folder string) (*Server, error) {
 
 // readOptions reads the configuration from inside its folder, because the server resolves paths against the
 // working directory.
-func readOptions(folder string) (options *server.Options, err error) {
+func readOptions(folder string, log *slog.Logger) (options *server.Options, err error) {
 	before, err := os.Getwd()
 	if err != nil {
 		return nil, err
@@ -87,6 +92,9 @@ func readOptions(folder string) (options *server.Options, err error) {
 	}
 	defer func() { err = errors.Join(err, os.Chdir(before)) }()
 	if options, err = server.ProcessConfigFile(serverFile); err != nil {
+		return nil, err
+	}
+	if err := followRenewals(options, log); err != nil {
 		return nil, err
 	}
 	if options.ConfigFile, err = filepath.Abs(serverFile); err != nil {

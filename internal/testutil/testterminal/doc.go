@@ -1,0 +1,2 @@
+// Package testterminal opens pseudo-terminals on Linux.
+package testterminal

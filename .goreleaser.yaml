@@ -8,7 +8,7 @@ dist: bin/release
 builds:
   - main: ./cmd/usher
     env: [CGO_ENABLED=0]
-    # The binary takes its version from the git tag that Go records.
+    # The binary takes its version from the git tag that Go records, or else from cluster/node/build.go.
     flags: [-trimpath, -buildvcs=true]
     ldflags: [-s -w]
     mod_timestamp: "{{ .CommitTimestamp }}"

@@ -7,22 +7,28 @@
 // The package is pure: it uses no clock, I/O or randomness, and no result depends on map order. The same
 // inputs in the same order give the same changes on every machine.
 //
+// To follow one event, read state.go for what a user has, and then evaluate.go for what the event does to it.
+//
 // # Terms
 //
 //   - A key is a user id, an anonymous id, or an entity's "NAME:ID". Each key has its own State.
 //   - A scope is the users, or one entity. Each key, audience and attribute belongs to one.
 //   - A condition is one distinct leaf of the definitions, such as a count or a trait comparison.
 //   - A decision is an audience or a held condition: a tree of conditions with a stored result.
+//   - An input touches a condition, which is then recomputed. A changed result marks decisions, which are
+//     then made again.
 //   - An occurrence is an event that a condition retains. Its moment is its position in event-time order.
 //   - An instant is a time in Unix milliseconds.
 //   - Exported names say Visit for a session, and Past for the history that an identity merge transfers.
 //
-// # Design
+// # One event
 //
 // An index finds conditions by event name, property value and numeric bound. Each matching condition records
 // the event, recomputes its result and sets its next deadline. Audiences whose conditions changed are then
 // decided in dependency order. For a widely shared condition ("has not ordered"), only audiences whose
 // guard, a necessary and rarely true condition, holds are visited.
+//
+// # Design
 //
 // A session is the bound at its start; only the newest two can still move or merge. The state keeps a day of
 // sessions, and the newest eight. While a sequence with lasts can still need older sessions, their bounds
@@ -50,14 +56,18 @@
 //
 // # Files
 //
+// A file's name begins with its topic:
+//
 //   - compile, cel, index: from definitions to a RuleSet
 //   - decode: from a message to an Event
-//   - evaluate: one step, the audience lifecycle, and caps
+//   - input: what a step receives
+//   - evaluate: one step, with its event, traits or deadline; the audience lifecycle, and caps
 //   - condition: one kind of condition each
 //   - value, attribute: comparisons; attributes and carried fields
-//   - state: user state and its snapshot format
+//   - state: user state, the trait cache, and the snapshot format
 //   - edit: state migration and backfill after a change of definitions
 //   - merge: identity merges
+//   - consent, channel, slot: consents, the channels that need them, and the slots of caps
 //   - entity: scopes, and the copies of events for entities
 //   - import: historical events
 //   - measurement: holdouts and goals

@@ -63,22 +63,6 @@ type Change struct {
 	expired   bool // see Dismiss
 }
 
-// Evaluate makes every pending decision, once and in dependency order, and returns the changed memberships in
-// that order. The slice is valid until the next evaluation.
-func (e *Evaluator) Evaluate() []Change {
-	e.changes = e.changes[:0]
-	e.settle()
-	for len(e.queue) > 0 {
-		d := e.next()
-		if e.set.decisions[d].audience.Definition == nil {
-			e.decideHeld(d)
-		} else {
-			e.decideAudience(d)
-		}
-	}
-	return e.finish()
-}
-
 // finish ends an evaluation and returns its changes.
 func (e *Evaluator) finish() []Change {
 	e.emitDeletedExits(func(membership.AudienceKey) bool { return true })

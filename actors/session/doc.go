@@ -5,6 +5,9 @@
 // or before the input's ingestion time, in order, and stamps each evaluation with its exact deadline. It then
 // applies the input, and returns the transitions of both and the next deadline.
 //
+// session.go has the state, and step.go the path of an ordinary event. The other step files have the deadlines,
+// the other kinds of input, the transitions and the rollback.
+//
 // An identity merge involves two keys, usually in different partitions, whose states exchange transfers
 // through the logs. The user sends a link to the anonymous id and defers its decisions (merge_wait.go). The
 // anonymous id responds with its history up to the link (merge.go), and the user is then evaluated once.

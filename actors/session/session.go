@@ -10,94 +10,51 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// idleDefault is the default of Config.Idle.
-const idleDefault audience.Millis = 30 * 60 * 1000
-
-// Config holds the installation's settings for every user. The zero value is usable.
-type Config struct {
-	Idle audience.Millis // session timeout, from the last activity; default 30 minutes
-	// Forget is the retention of an inactive user's state; 0 means unlimited. See [Session.Silent]. Every
-	// caller that steps a key must use the same value.
-	Forget audience.Millis
-	// NoActivity names events that neither start nor extend a session, such as a background tab's heartbeat.
-	// "Tab *" matches every name with that prefix. The events still count in conditions.
-	NoActivity []string
-	// NoActivityBefore replaces NoActivity for the events that were ingested before it changed.
-	NoActivityBefore []activity.Period
-	// LinkCalls makes every call with both a user id and an anonymous id merge them, not only identify and
-	// alias.
-	LinkCalls bool
-
-	// Without disables rules of the merge protocol. Only the simulation sets it, to show that each rule is
-	// necessary.
-	Without Rule
-}
-
-func (c Config) validate() Config {
-	if c.Idle <= 0 {
-		c.Idle = idleDefault
-	}
-	return c
-}
-
-// Output is the result of one step.
-type Output struct {
-	// Transitions are in position order. The caller may retain them.
-	Transitions []membership.Transition
-	// HeldOut are the transitions of audiences from which the user is held out. They have no
-	// data and take no place in the order of positions. They must not be stored or delivered.
-	HeldOut []membership.Transition
-	// Transfers must be appended to their recipients' logs, in this order.
-	Transfers []rules.EncodedTransfer
-	// Left describes the part of the input that was rejected, such as data beyond a limit or a refused merge.
-	// The rest was applied. It is nil if everything was.
-	Left      *membership.Rejection
-	Order     int   // of the next transition at the message's position, for a transfer that follows
-	Next      int64 // next deadline, membership.Never if none
-	Skipped   bool  // the input was at or before the applied position; nothing changed
-	Duplicate bool  // the event's messageId or dedupId was seen before, so only time passed
-	Anew      bool  // with a retention: the key was unknown, or expired before the input
-	Expired   int64 // when an anonymous visitor expired before the input; 0 if none did
-	Uncopied  int   // entities that got no copy of the event, because it lacks their id
-	Erase     bool  // the key is an entity whose owner was erased, and must be erased too
-	// Ignored describes the trait values that their source may not set, or is nil. The input was valid.
-	Ignored *membership.Rejection
-}
-
-// Session is the state of one user, and its state machine. It is not safe for concurrent use.
+// Session is the whole state of one user, and its state machine. Despite its name it is not one browsing
+// session: it lasts as long as the user is known. Only [Session.Step] applies messages to it. It is not safe for
+// concurrent use.
 type Session struct {
-	key       membership.UserKey
-	idle      audience.Millis
-	retention audience.Millis
-	// noActivity is nil if every event has always been activity.
-	noActivity *activity.Lists
+	key membership.UserKey
+
+	// The settings, from [Config].
+	idle       audience.Millis
+	retention  audience.Millis
+	noActivity *activity.Lists // nil if every event has always been activity
 	linkCalls  bool
 	without    Rule
+
 	inBackfill bool // it belongs to a [Replay], in which links get no response
 	lags       bool // see Lags
-	header
-	state rules.State
+
+	header             // the position in the log, the recent messageIds, and the merged ids
+	state  rules.State // the sessions, traits, conditions and memberships
 }
 
 // header is the small part of the state, which a step copies so that it can roll back. The evaluator rolls
 // back the rest.
 type header struct {
-	set           *rules.RuleSet
-	at            int64 // of the last applied input
-	seq           uint64
-	lastMessageAt int64 // ingestion time of the last event or trait update
-	next          int64
-	userID        string // as last seen
-	anonymousID   string
-	messageIDs    dedupRing
-	linked        *links     // nil if the key was never part of an identity merge, and remembers no grant
-	wait          *mergeWait // nil unless decisions are deferred
-	imported      *rules.ImportLedger
-	ownership     *ownership      // nil unless the key owns an entity, or is owned
-	record        *address.Record // nil unless the key is an address with a refusal
+	set *rules.RuleSet // the active rule set, to which the indices in the state refer
+
+	// at and seq are the position of the last applied input: its ingestion time and its sequence in the log.
+	// Every input up to there has had its effect. Both are 0 for a new user.
+	at  int64
+	seq uint64
+
+	lastMessageAt int64 // the ingestion time of the last event or trait update; 0 if there was none
+	next          int64 // the earliest deadline that has not fired; membership.Never if there is none
+
+	userID      string    // the last that a message carried, or ""
+	anonymousID string    // likewise
+	messageIDs  dedupRing // those of the latest events; an event that repeats one is a duplicate
+
+	linked    *links              // nil if the key was never part of an identity merge, and remembers no grant
+	wait      *mergeWait          // nil unless decisions are deferred
+	imported  *rules.ImportLedger // see [rules.Evaluator.Imported]
+	ownership *ownership          // nil unless the key owns an entity, or is owned
+	record    *address.Record     // nil unless the key is an address with a refusal
 }
 
-// New returns the empty state of a key.
+// New returns the empty state of a key, to which a user's first event is applied like any other.
 func New(key membership.UserKey, rs *rules.RuleSet, cfg Config) *Session {
 	s := new(Session)
 	s.Init(key, rs, cfg)
@@ -106,12 +63,17 @@ func New(key membership.UserKey, rs *rules.RuleSet, cfg Config) *Session {
 
 // Init initializes a zero Session like [New], for callers that allocate it themselves.
 func (s *Session) Init(key membership.UserKey, rs *rules.RuleSet, cfg Config) {
-	s.key, s.idle, s.retention = key, cfg.validate().Idle, cfg.Forget
-	s.linkCalls, s.without = cfg.LinkCalls, cfg.Without
+	s.key = key
+	s.set = rs
+	s.next = membership.Never
+
+	s.idle = cfg.validate().Idle
+	s.retention = cfg.Forget
+	s.linkCalls = cfg.LinkCalls
+	s.without = cfg.Without
 	if len(cfg.NoActivity) > 0 || len(cfg.NoActivityBefore) > 0 {
 		s.noActivity = &activity.Lists{Earlier: cfg.NoActivityBefore, Current: cfg.NoActivity}
 	}
-	s.set, s.next = rs, membership.Never
 }
 
 // Key returns the user's key.
@@ -128,6 +90,23 @@ func (s *Session) Heard() int64 { return s.lastMessageAt }
 
 // Rules returns the active rule set.
 func (s *Session) Rules() *rules.RuleSet { return s.set }
+
+// hasApplied reports whether the state already includes an input. That is so when a new owner reads the log again
+// from its checkpoint, and the user's snapshot is newer than that.
+func (s *Session) hasApplied(in *rules.Input) bool {
+	if in.At != s.at {
+		return in.At < s.at
+	}
+	return in.Seq <= s.seq && !in.Follows // an input that follows a message shares its position
+}
+
+// isAfter reports whether the last applied input has a later position than in.
+func (s *Session) isAfter(in *rules.Input) bool {
+	if in.At != s.at {
+		return in.At < s.at
+	}
+	return in.Seq < s.seq
+}
 
 // recordIDs records the ids that a message carries.
 func (s *Session) recordIDs(userID, anonymousID string) {

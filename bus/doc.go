@@ -12,6 +12,9 @@
 //
 // Package partition interprets the messages; this package only stores and reads them.
 //
+// To follow one event, read install_streams.go for the streams that it passes, log_reader.go for how an owner
+// receives it, and transition_publish.go for how its transition is stored once.
+//
 // # Storage
 //
 // A large snapshot is stored in parts, <p>.<key>.<id>.<n>, and its main record last.
@@ -30,6 +33,8 @@
 // exit.
 //
 // # Files
+//
+// A file's name begins with its topic:
 //
 //   - conn, bus, errors: the connection, and the [partition.Bus] on it
 //   - nats: requests to JetStream, with their limits, retries and batches; the servers' clock

@@ -108,7 +108,7 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 	}
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
 	return b.sweepTo(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta metadata) error {
-		b.transitionCache.add(strings.Clone(m.Subject), b.decodeRegister(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
+		b.transitionCache.add(strings.Clone(m.Subject), b.decodeMembership(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
 		return nil
 	})
 }

@@ -3,19 +3,48 @@ package bus
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// registerSubject returns the subject of a membership record. A key without a token never gets this far,
+// Publish appends a transition to its membership record (p.Register), on the condition that the record's last
+// sequence is still p.Expected. So if two nodes publish the same transition, only one of them stores it.
+//
+// It does not block, and tries once. done receives the outcome: stored, refused, or in doubt.
+func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
+	subj := membershipSubject(&p.Register)
+	if b.transitionCache.refuses(subj, p.Expected) {
+		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
+		return
+	}
+
+	w := newWrite(subj, p.Expected)
+	w.body = b.transitionBody(w.body[:0], &p)
+	w.msg.Data = w.body
+	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
+
+	report := b.publishTrace(p, &w.msg, done)
+	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
+		if outcome == partition.Stored {
+			b.onTransitionStored(subj, p)
+		}
+		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
+	})
+}
+
+// onTransitionStored reports a stored transition to the metrics, and trims its membership record if that is due.
+func (b *Bus) onTransitionStored(subj string, p partition.Publish) {
+	if b.cfg.Acknowledged != nil {
+		b.cfg.Acknowledged(p.Transition, p.Stored)
+	}
+	b.trimIfDue(subj, p.N)
+}
+
+// membershipSubject returns the subject of a membership record. A key without a token never gets this far,
 // because it has no partition.
-func registerSubject(r *partition.RegisterKey) string {
+func membershipSubject(r *partition.RegisterKey) string {
 	token := mustToken(r.Key)
 	if r.Shadow {
 		return subject.Shadow(string(r.Audience), token)
@@ -23,6 +52,7 @@ func registerSubject(r *partition.RegisterKey) string {
 	return subject.Transition(string(r.Audience), token)
 }
 
+// mustToken returns the token of a key that is known to have a partition.
 func mustToken(key membership.UserKey) subject.Token {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -31,95 +61,29 @@ func mustToken(key membership.UserKey) subject.Token {
 	return token
 }
 
-// Publish stores a transition by compare-and-set on its membership record's last sequence.
-func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
-	subj := registerSubject(&p.Register)
-	if b.transitionCache.refuses(subj, p.Expected) {
-		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
-		return
-	}
-	w, published := newWrite(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
-	w.body = appendTransition(w.body[:0], &published)
-	if limit := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > limit {
-		w.body = shortenTransition(&published, limit)
-	}
-	w.msg.Data = w.body
-	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
-	report := b.publishTrace(p, &w.msg, done)
-	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
-		if outcome == partition.Stored && b.cfg.Acknowledged != nil {
-			b.cfg.Acknowledged(p.Transition, p.Stored)
-		}
-		if outcome == partition.Stored {
-			b.trimIfDue(subj, p.N)
-		}
-		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
-	})
-}
-
-// encoderPool holds *[membership.Encoder].
-var encoderPool sync.Pool
-
-func appendTransition(dst []byte, t *membership.Published) []byte {
-	e, ok := encoderPool.Get().(*membership.Encoder)
-	if !ok {
-		e = new(membership.Encoder)
-	}
-	defer encoderPool.Put(e)
-	return e.Append(dst, t)
-}
-
-const (
-	// transitionHeadersMax is the space reserved in a message for its headers.
-	transitionHeadersMax = 4096
-	// observedMax is the length, in bytes, to which observed values are truncated if a transition is too
-	// large.
-	observedMax = 1024
-)
-
-// shortenTransition encodes a transition that exceeds limit bytes. It must not be refused for its size, so its
-// reasons are truncated or omitted.
-func shortenTransition(t *membership.Published, limit int) []byte {
-	t.Because = slices.Clone(t.Because)
-	for i := range t.Because {
-		if text := fmt.Sprint(t.Because[i].Observed); len(text) > observedMax {
-			t.Because[i].Observed = strings.ToValidUTF8(text[:observedMax], "") + "..."
-		}
-	}
-	if body := t.AppendJSON(nil); len(body) <= limit {
-		return body
-	}
-	t.Because = nil
-	if body := t.AppendJSON(nil); len(body) <= limit {
-		return body
-	}
-	// The server's max_payload is below the default. The membership must be stored nevertheless.
-	t.Omitted = slices.AppendSeq(slices.Clone(t.Omitted), maps.Keys(t.Data))
-	slices.Sort(t.Omitted)
-	t.Data = nil
-	return t.AppendJSON(nil)
-}
-
-// ReadRegister reads a membership record's last transition from the stream's leader.
+// ReadRegister reads a membership record's last transition from the stream's leader. From it a new owner learns
+// which transitions the old owner has already stored.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
-	q := getQuery{Last: registerSubject(&r.Register)}
+	q := getQuery{Last: membershipSubject(&r.Register)}
 	if last, ok := b.transitionCache.take(q.Last, &r.Register); ok {
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		return
 	}
 	b.retryAsync("read a membership record", func(end func(error)) {
 		b.getMessage(subject.StreamTransitions, q, func(m *storedMessage, err error) {
-			if end(err); err != nil || b.ctx.Err() != nil {
+			end(err)
+			if err != nil || b.ctx.Err() != nil {
 				return
 			}
-			done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: b.decodeRegister(&r.Register, m)})
+			last := b.decodeMembership(&r.Register, m)
+			done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		})
 	})
 }
 
-// decodeRegister decodes a membership record's last message. For one that Usher did not write it returns only
+// decodeMembership decodes a membership record's last message. For one that Usher did not write it returns only
 // the sequence, so that the next transition replaces it.
-func (b *Bus) decodeRegister(key *partition.RegisterKey, m *storedMessage) partition.Register {
+func (b *Bus) decodeMembership(key *partition.RegisterKey, m *storedMessage) partition.Register {
 	out := partition.Register{Audience: key.Audience, Shadow: key.Shadow}
 	if m == nil {
 		return out
@@ -130,7 +94,10 @@ func (b *Bus) decodeRegister(key *partition.RegisterKey, m *storedMessage) parti
 		b.log.Error("a membership record holds an invalid transition", "subject", m.Subject, "seq", m.Seq, "err", err)
 		return out
 	}
-	out.N, out.Kind, out.Position, out.Cause = t.N, t.Kind, t.Position, t.Cause
+	out.N = t.N
+	out.Kind = t.Kind
+	out.Position = t.Position
+	out.Cause = t.Cause
 	return out
 }
 
@@ -155,8 +122,9 @@ func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.T
 	}, func() { done(in) })
 }
 
+// isTransition reports whether a message, which may be nil, is the wanted transition.
 func isTransition(m *storedMessage, want *partition.StoredTransition) bool {
-	if m == nil || m.Subject != registerSubject(&want.Register) {
+	if m == nil || m.Subject != membershipSubject(&want.Register) {
 		return false
 	}
 	h, err := m.header()

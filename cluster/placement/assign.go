@@ -7,8 +7,8 @@ import (
 )
 
 // Assign returns each partition's preferred owner, given the present owners. Both slices are indexed by
-// partition, and "" means unowned. An owner that is not in members counts as none. Without members, every
-// partition is unowned.
+// partition, and "" means unowned. members has the names of the live nodes, and any other owner counts as
+// none. Without members, every partition is unowned.
 //
 // Each node's share is the mean, rounded down or up. Nodes that own more than the mean get the larger shares,
 // so that as few partitions as possible move. A node keeps its partitions up to its share, and the rest go to
@@ -26,63 +26,77 @@ func Assign(present, members []string) []string {
 	if len(names) == 0 {
 		return owners
 	}
-	room := shares(present, names)
-	pairs := claims(len(present), names)
-	give := func(c claim) {
-		if owners[c.partition] == "" && room[c.member] > 0 {
-			owners[c.partition] = names[c.member]
-			room[c.member]--
+	room := shares(present, names) // by node, how many more partitions it may get
+	pairs := rankedPairs(len(present), names)
+	assignIfFree := func(p pair) {
+		if owners[p.partition] == "" && room[p.node] > 0 {
+			owners[p.partition] = names[p.node]
+			room[p.node]--
 		}
 	}
-	for _, c := range pairs {
-		if present[c.partition] == names[c.member] {
-			give(c)
+
+	// Each node keeps what it owns, up to its share.
+	for _, p := range pairs {
+		if present[p.partition] == names[p.node] {
+			assignIfFree(p)
 		}
 	}
-	for _, c := range pairs {
-		give(c)
+	// The other partitions go to the nodes that still have room.
+	for _, p := range pairs {
+		assignIfFree(p)
 	}
 	return owners
 }
 
 // shares returns each node's number of partitions. names must be sorted.
 func shares(present, names []string) []int {
-	least, greater := len(present)/len(names), len(present)%len(names)
+	least := len(present) / len(names)
+	spare := len(present) % len(names) // this many nodes get one more
 	owned := make(map[string]int, len(names))
 	for _, owner := range present {
 		owned[owner]++
 	}
+
 	out := slices.Repeat([]int{least}, len(names))
-	for _, hasMore := range []bool{true, false} {
-		for i, name := range names {
-			if greater > 0 && owned[name] > least == hasMore {
-				out[i]++
-				greater--
-			}
+	// The larger shares go first to the nodes that already own more, and then to the others.
+	for i, name := range names {
+		if spare > 0 && owned[name] > least {
+			out[i]++
+			spare--
+		}
+	}
+	for i, name := range names {
+		if spare > 0 && owned[name] <= least {
+			out[i]++
+			spare--
 		}
 	}
 	return out
 }
 
-// claim is a weighted pair of node and partition.
-type claim struct {
-	weight    uint64
+// pair is a node and a partition that it might own.
+type pair struct {
+	weight    uint64 // depends only on the node's name and the partition
 	partition int
-	member    int // index of the name
+	node      int // index of the name
 }
 
-// claims returns all pairs by descending weight, with ties in order of partition and name.
-func claims(partitions int, names []string) []claim {
-	all := make([]claim, 0, partitions*len(names))
+// rankedPairs returns all pairs by descending weight, with ties in order of partition and name.
+func rankedPairs(partitions int, names []string) []pair {
+	all := make([]pair, 0, partitions*len(names))
 	for i, name := range names {
 		hash := fnv.New64a()
 		_, _ = hash.Write([]byte(name)) // cannot fail
 		for p := range partitions {
-			all = append(all, claim{weight: weight(hash.Sum64(), p), partition: p, member: i})
+			all = append(all, pair{weight: weight(hash.Sum64(), p), partition: p, node: i})
 		}
 	}
-	slices.SortFunc(all, func(a, b claim) int {
-		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.partition, b.partition), cmp.Compare(a.member, b.member))
+	slices.SortFunc(all, func(a, b pair) int {
+		return cmp.Or(
+			cmp.Compare(b.weight, a.weight),
+			cmp.Compare(a.partition, b.partition),
+			cmp.Compare(a.node, b.node),
+		)
 	})
 	return all
 }

@@ -4,6 +4,13 @@
 // A seed determines the audiences, the traffic, the faults and the schedule. The same seed gives the same
 // trace, byte for byte.
 //
+// In one run, producers append messages to the logs, and owners process them with the real machines, while
+// faults such as crashes interrupt them. At the end the auditor (package audit), which shares no evaluation code
+// with the engine, derives the transitions from the stored logs alone. The stored ones must be the same: none
+// lost, and none twice.
+//
+// # Running it
+//
 //	go test ./e2e/sim -run TestSimulation -seeds 10000 -timeout 3h
 //	go test ./e2e/sim -run TestSimulation -seed 307 -v     # one seed, traced
 //	go test ./e2e/sim -run TestSignIns -links 5000         # identity merges
@@ -13,6 +20,8 @@
 //	go test ./e2e/sim -run TestDifferential -cases 100000          # differential test
 //	go test ./e2e/sim -run TestDifferential -case 533 -v           # one case, shrunk
 //	go test ./e2e/sim -run TestProperty -properties 100000 -timeout 12h
+//
+// # Tests
 //
 // TestSimulation checks that each membership record's stored transitions equal the auditor's for the stored
 // log, in order, and that every invalid message is rejected.
@@ -26,18 +35,34 @@
 // TestEntities adds shared and owned entities to those runs. In every seed the auditor checks the copies and the
 // entities' transitions, and that no entity outlives the erasure of its owner.
 //
-// TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their snapshots.
+// TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their
+// snapshots.
 //
-// TestLosses removes a stream's tail and checks the guarantees that remain. TestEachRuleMatters disables the
-// rules of docs/internals/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
-// expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
+// TestLosses removes a stream's tail and checks the guarantees that remain.
 //
-// The TestDifferential tests are differential: they compare user states alone with the auditor, or entities with the
-// same events re-keyed by their sender. The TestProperty tests are property tests of user states and the auditor, for
-// any audiences and events: arrival order does not matter, duplicates count once, no deadline is missing, a
-// negation is the opposite, and a merged user is like one who had a single id throughout, even on a shared device.
+// TestEachRuleMatters disables the rules of docs/internals/protocol.md one at a time, and requires a seed to fail.
+// For rule 11 it covers erasure and the expiry of idle keys, but not of old exits; for rule 13, damaged snapshots,
+// but not queue lengths.
 //
-// The files are named by topic: world_ schedules a run, owner_ plays the actors and the bus around a machine,
-// fault_ injects faults, traffic_ draws messages, and check_ verifies the results. driver.go runs user states
-// alone, for the differential_ and property_ tests.
+// The TestDifferential tests compare user states alone with the auditor, or entities with the same events re-keyed
+// by their sender.
+//
+// The TestProperty tests check user states and the auditor, for any audiences and events:
+//
+//   - arrival order does not matter;
+//   - duplicates count once;
+//   - no deadline is missing;
+//   - a negation is the opposite;
+//   - a merged user is like one who had a single id throughout, even on a shared device.
+//
+// # Files
+//
+// A file's name begins with its topic:
+//
+//   - world: the schedule of a run
+//   - owner: the actors and the bus around a machine
+//   - fault: the faults
+//   - traffic: the messages
+//   - check: the verification of the results
+//   - driver: user states alone, for the differential and property tests
 package sim

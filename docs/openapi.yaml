@@ -2670,6 +2670,9 @@ components:
           items:
             type: string
           type: array
+        importRemedy:
+          description: The remedy without the alternative of waiting until completeAt.
+          type: string
         key:
           description: The audience, or attribute:NAME.
           type: string

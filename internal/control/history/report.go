@@ -29,6 +29,8 @@ type Condition struct {
 	Admits     bool                   `json:"admits" doc:"Missing events can put users into the audience."`
 	Problem    string                 `json:"problem,omitempty"`
 	Remedy     string                 `json:"remedy,omitempty"`
+	// ImportRemedy is empty in the responses of release 0.6 and earlier.
+	ImportRemedy string `json:"importRemedy,omitempty" doc:"The remedy without the alternative of waiting until completeAt."`
 }
 
 // Keys returns the keys of all audiences and attributes.
@@ -71,29 +73,39 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 	}
 	since := time.UnixMilli(from).UTC()
 	c.Since = &since
-	c.Remedy = "load the earlier events with `usher import`"
-	who := "users"
-	if l.Scope != "" {
-		c.Remedy, who = "load the earlier events with `usher import --entity "+l.Scope+"`", "keys of entity "+l.Scope
-	}
-	if earlier := h.unused(l); len(earlier) > 0 {
-		c.Remedy = h.repeat(earlier)
-	}
 	if l.Span != rules.Everything {
 		at := time.UnixMilli(from + int64(l.Span)).UTC()
 		if !at.After(now) {
-			c.Remedy = ""
 			return c
 		}
 		c.CompleteAt = &at
-		c.Remedy += orWait + minute(at.Add(time.Minute-time.Millisecond))
+	}
+	c.ImportRemedy = h.importRemedy(l)
+	c.Remedy = c.ImportRemedy
+	if c.CompleteAt != nil {
+		c.Remedy += ", or wait until " + minuteAfter(*c.CompleteAt)
 	}
 	c.Complete, c.Events = false, covered.latestNames(l, from)
 	c.Problem = fmt.Sprintf(`"%s" has no history%s before %s`, oneLine(l.Label), covered.addedNames(l, c.Events), minute(since)) //nolint:gocritic // %q would escape the label
 	if l.Admits {
+		who := "users"
+		if l.Scope != "" {
+			who = "keys of entity " + l.Scope
+		}
 		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}
 	return c
+}
+
+// importRemedy says which import completes a condition.
+func (h *History) importRemedy(l *rules.Lookback) string {
+	if earlier := h.unused(l); len(earlier) > 0 {
+		return h.repeat(earlier)
+	}
+	if l.Scope != "" {
+		return "load the earlier events with `usher import --entity " + l.Scope + "`"
+	}
+	return "load the earlier events with `usher import`"
 }
 
 // latestNames returns the names of the events whose history begins only at an instant.
@@ -122,6 +134,9 @@ func (c *coverage) addedNames(l *rules.Lookback, names []string) string {
 func oneLine(label string) string { return strings.ReplaceAll(label, "\n", " ") }
 
 func minute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
+
+// minuteAfter is minute, rounded up.
+func minuteAfter(t time.Time) string { return minute(t.Add(time.Minute - time.Millisecond)) }
 
 // Examine returns doctor's findings: one for each definition with incomplete history, which
 // is a warning if that admits users.

@@ -1,15 +1,12 @@
 package history
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-// orWait begins the part of a [Condition.Remedy] that says when time alone completes the condition.
-const orWait = ", or wait until "
 
 // hoursMatter is the longest gap whose summary has times of day.
 const hoursMatter = 48 * time.Hour
@@ -49,11 +46,11 @@ func summarize(gaps []Condition) Summary {
 	for _, gap := range gaps {
 		s.Admits = s.Admits || gap.Admits
 		detail := gap.Problem
-		remedy, until, completes := strings.Cut(gap.Remedy, orWait)
-		if completes {
-			detail += "; complete at " + until
+		if gap.CompleteAt != nil {
+			detail += "; complete at " + minuteAfter(*gap.CompleteAt)
 		}
 		s.Details = append(s.Details, detail)
+		remedy := cmp.Or(gap.ImportRemedy, gap.Remedy) // an older node sends only the latter
 		if !slices.Contains(s.Remedies, remedy) {
 			s.Remedies = append(s.Remedies, remedy)
 		}

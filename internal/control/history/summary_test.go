@@ -34,3 +34,13 @@ func TestAShortGapHasTimesOfDay(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestAnOlderNodesRemedyIsShownWhole(t *testing.T) {
+	t.Parallel()
+	gaps := apply(t, fresh(t), 10, "audience: a\nwhen: {event: A, within: 14d}").Gaps(time.UnixMilli(10*day), "a")
+	gaps[0].ImportRemedy = ""
+	want := []string{"load the earlier events with `usher import`, or wait until 1970-01-22 00:00 UTC"}
+	if got := Summarize(gaps)[0].Remedies; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

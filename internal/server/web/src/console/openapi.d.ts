@@ -3080,6 +3080,8 @@ export interface components {
             condition: string;
             /** @description The names of the events that it lacks before since. */
             events?: string[];
+            /** @description The remedy without the alternative of waiting until completeAt. */
+            importRemedy?: string;
             /** @description The audience, or attribute:NAME. */
             key: string;
             problem?: string;

@@ -3,6 +3,8 @@ package rules
 import (
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/base/dotpath"
 )
 
 // A checkout form sends a guest's address together with an unticked box. If that id never had the grant, no message
@@ -43,7 +45,7 @@ func (e *Evaluator) Decline(sent map[string]any, held func(consent string) bool)
 // Declined returns the consents that a server's traits for an anonymous id only decline.
 func (rs *RuleSet) Declined(sent map[string]any, held func(consent string) bool) (names []string) {
 	hasAddress := slices.ContainsFunc(rs.channels, func(c Channel) bool {
-		return isAddress(sent[c.Address]) || isAddress(nestedValue(sent, c.Address))
+		return isAddress(sent[c.Address]) || isAddress(dotpath.Nested(sent, c.Address))
 	})
 	if !hasAddress {
 		return nil

@@ -3,9 +3,9 @@ package rules
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/percent"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -21,7 +21,7 @@ func (s *Sightings) recordedPaths() []recordedPath {
 	var paths []recordedPath
 	for n := range s.names {
 		if n.call == audience.Page && strings.HasPrefix(n.name, "/") {
-			paths = append(paths, recordedPath{sent: n.name, decoded: percentDecoded(n.name)})
+			paths = append(paths, recordedPath{sent: n.name, decoded: percent.Decode(n.name)})
 		}
 	}
 	slices.SortFunc(paths, func(a, b recordedPath) int { return strings.Compare(a.sent, b.sent) })
@@ -57,7 +57,7 @@ func missedSpelling(m *audience.Match, ev *Event) *membership.NearMiss {
 	if ev.Call != audience.Page {
 		return nil
 	}
-	missed := missedPaths(m, []recordedPath{{sent: ev.Name, decoded: percentDecoded(ev.Name)}})
+	missed := missedPaths(m, []recordedPath{{sent: ev.Name, decoded: percent.Decode(ev.Name)}})
 	if len(missed) == 0 {
 		return nil
 	}
@@ -72,7 +72,7 @@ func missedPaths(m *audience.Match, recorded []recordedPath) audience.Diagnostic
 		if m.Call != audience.Page || !strings.HasPrefix(name, "/") {
 			continue
 		}
-		decoded := percentDecoded(name)
+		decoded := percent.Decode(name)
 		other := toggleFinalSlash(decoded)
 		i := slices.IndexFunc(recorded, func(p recordedPath) bool {
 			return (audience.NameCovers(decoded, p.decoded) || p.decoded == other) && !Names(m.Names).Has(p.sent)
@@ -89,7 +89,7 @@ func missedPath(at audience.Place, filter, sent string) audience.Diagnostic {
 		Place: at, Message: fmt.Sprintf("%s does not match the recorded %q", filter, clipShown(sent)),
 		Remedy: "paths are compared exactly: list both spellings",
 	}
-	if percentDecoded(sent) != sent {
+	if percent.Decode(sent) != sent {
 		d.Remedy = "browsers send paths percent-encoded: add the recorded spelling"
 	}
 	return d
@@ -111,7 +111,7 @@ func (v *valueCheck) takeSpelling(x *value, now int64) {
 		return
 	}
 	sent, _ := x.plain().(string)
-	spellings := []string{percentDecoded(sent)}
+	spellings := []string{percent.Decode(sent)}
 	if op := v.of.Operators[0].Op; op == audience.OpEq || op == audience.OpIn {
 		spellings = append(spellings, toggleFinalSlash(sent), toggleFinalSlash(spellings[0]))
 	}
@@ -142,20 +142,4 @@ func toggleFinalSlash(path string) string {
 		return bare
 	}
 	return path + "/"
-}
-
-// percentDecoded decodes each %XX. Like a browser, and unlike package url, it keeps a lone percent sign.
-func percentDecoded(path string) string {
-	parts := strings.Split(path, "%")
-	for i := 1; i < len(parts); i++ {
-		part := parts[i]
-		parts[i] = "%" + part
-		if len(part) < 2 {
-			continue
-		}
-		if b, err := strconv.ParseUint(part[:2], 16, 8); err == nil {
-			parts[i] = string([]byte{byte(b)}) + part[2:]
-		}
-	}
-	return strings.Join(parts, "")
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/base/dotpath"
 )
 
 // A path has two spellings: one trait named "account.tier", or the member tier of the
@@ -144,10 +146,10 @@ func (ts Traits) Lookup(path string) (current, fromServer any) {
 	current, fromServer = ts.valueFor(path, path), ts.serverValue(path)
 	name, rest, nested := strings.Cut(path, ".")
 	if nested && current == nil {
-		current = nestedValue(ts.valueFor(name, path), rest)
+		current = dotpath.Nested(ts.valueFor(name, path), rest)
 	}
 	if nested && fromServer == nil {
-		fromServer = nestedValue(ts.serverValue(name), rest)
+		fromServer = dotpath.Nested(ts.serverValue(name), rest)
 	}
 	return current, fromServer
 }
@@ -165,13 +167,4 @@ func (ts Traits) serverValue(name string) any {
 		}
 	}
 	return nil
-}
-
-// nestedValue returns the member of nested objects at a path, or nil.
-func nestedValue(x any, path string) any {
-	for name := range strings.SplitSeq(path, ".") {
-		object, _ := x.(map[string]any)
-		x = object[name]
-	}
-	return x
 }

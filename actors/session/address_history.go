@@ -3,8 +3,8 @@ package session
 import (
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/dotpath"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -49,7 +49,7 @@ func (st *step) followAddresses(before rules.Traits, hadMerges bool) {
 				next.add(formerAddress{path: path, digest: address.Digest(canonical), until: st.in.At})
 			}
 		}
-		stated := reflect.DeepEqual(traitIn(sent, c.Address), is)
+		stated := reflect.DeepEqual(dotpath.Lookup(sent, c.Address), is)
 		isOwn := stated || (wasOwn && len(addressesOnlyIn(is, was, c)) == 0)
 		if isOwn && is != nil && s.hasMerges() && !slices.Contains(next.own, path) {
 			next.own = append(next.own, path)
@@ -100,16 +100,6 @@ func (st *step) serverTraits() (sent map[string]any, at int64) {
 		return in.Event.Traits, min(in.Event.Timestamp, in.At)
 	}
 	return nil, 0
-}
-
-// traitIn returns a message's trait at a path, in either spelling, or nil.
-func traitIn(sent map[string]any, path string) any {
-	name, rest, nested := strings.Cut(path, ".")
-	if sent[path] != nil || !nested {
-		return sent[path]
-	}
-	object, _ := sent[name].(map[string]any)
-	return traitIn(object, rest)
 }
 
 func (h addressHistory) write(w *rules.SnapshotWriter) {

@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/base/dotpath"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -82,7 +83,7 @@ func (s *Session) hasOtherGuest(sent map[string]any, consent string) (differs bo
 		if c.Consent != consent {
 			continue
 		}
-		value := traitIn(sent, c.Address)
+		value := dotpath.Lookup(sent, c.Address)
 		if value == nil {
 			value = s.state.Traits.Trusted(c.Address)
 		}

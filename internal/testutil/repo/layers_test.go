@@ -90,6 +90,8 @@ func pure() map[string][]string {
 		"bus/subject":               {},
 		"cluster/placement":         {},
 		"actors/internal/keyindex":  {},
+		"internal/base/dotpath":     {},
+		"internal/base/percent":     {},
 		"internal/base/wallclock":   {},
 		"internal/wire/because":     {},
 		"internal/wire/sharedid":    {},

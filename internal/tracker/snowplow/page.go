@@ -2,8 +2,9 @@ package snowplow
 
 import (
 	"net/url"
-	"strconv"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/base/percent"
 )
 
 // Browsers send URLs that Go's parser refuses, such as /sale-50%-off. So a page's URL is cut, and not validated.
@@ -55,19 +56,5 @@ func (e *event) campaign() object {
 	return present(campaign)
 }
 
-// unescape decodes a part of a query. Like a browser, it keeps a percent sign that begins no escape.
-func unescape(text string) string {
-	text = strings.ReplaceAll(text, "+", " ")
-	decoded := make([]byte, 0, len(text))
-	for i := 0; i < len(text); i++ {
-		c := text[i]
-		if c == '%' && i+2 < len(text) {
-			if code, err := strconv.ParseUint(text[i+1:i+3], 16, 8); err == nil {
-				c = byte(code)
-				i += 2
-			}
-		}
-		decoded = append(decoded, c)
-	}
-	return string(decoded)
-}
+// unescape decodes a part of a query, in which a plus sign stands for a space.
+func unescape(text string) string { return percent.Decode(strings.ReplaceAll(text, "+", " ")) }

@@ -132,8 +132,9 @@ func (n *Node) partitionMachine(number int) stepper {
 	_, filterLog := c.Bus.(partition.FilterBus)
 	_, erasureList := c.Bus.(partition.ErasureBus)
 	_, storeBackfills := c.Bus.(partition.BackfillBus)
+	_, deferring := c.Bus.(partition.DeferringBus)
 	return partition.New(partition.Config{
-		ErasureList: erasureList, StagedErasure: stagedErasure, StoreBackfills: storeBackfills,
+		ErasureList: erasureList, StagedErasure: stagedErasure, StoreBackfills: storeBackfills, Defer: deferring,
 		NoActivity: c.Session.NoActivity, NoActivityBefore: c.Session.NoActivityBefore, Forget: c.Session.Forget,
 		Partition: number, Partitions: c.Partitions, FilterLog: filterLog,
 		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),

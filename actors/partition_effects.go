@@ -82,6 +82,8 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 		bus.SaveSnapshot(p, e, a.callbacks.snapshotSaved)
 	case partition.ReadRegister:
 		bus.ReadRegister(e, a.callbacks.register)
+	case partition.Expedite:
+		bus.(partition.DeferringBus).Expedite(e)
 	case partition.Reject:
 		a.node.rejects.add(e.Reason)
 		bus.Reject(p, e, a.callbacks.rejected)

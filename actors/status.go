@@ -405,6 +405,18 @@ func (n *Node) Backlog() (backlog int) {
 	return backlog
 }
 
+// Deferred estimates the transitions of old members that wait for their turn. It is as cheap as [Node.Backlog].
+func (n *Node) Deferred() (deferred int) {
+	for p := range n.stats {
+		if g := &n.stats[p]; g.is(serving) {
+			g.mu.Lock()
+			deferred += g.machine.Deferrable
+			g.mu.Unlock()
+		}
+	}
+	return deferred
+}
+
 func (g *partitionStats) backlog() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -23,9 +23,10 @@ import (
 // blocks delays the rest.
 type Bus struct {
 	*Conn
-	inst  Installation
-	sets  *ruleSetCache
-	saves *saveScheduler
+	inst    Installation
+	sets    *ruleSetCache
+	saves   *saveScheduler
+	records *recordScheduler
 
 	local *localCopy // nil without KeepLocalCopy
 	// restoring says that a restore uses the bus, while the logs accept no messages.
@@ -59,6 +60,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	}
 	b := &Bus{Conn: c, inst: inst, sets: &ruleSetCache{defs: c.Definitions()}, scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
+	b.records = newRecordScheduler()
 	b.ctx, b.stop = context.WithCancel(ctx)
 	b.trims = make(chan string, trimsMax)
 	b.start(b.runTrims)

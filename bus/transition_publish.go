@@ -14,6 +14,14 @@ import (
 //
 // It does not block, and tries once. done receives the outcome: stored, refused, or in doubt.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
+	if p.Deferrable && !b.records.indexed(p.Expected) { // an old member's: see transition_schedule.go
+		inTurn(b, p.Register.Key, p.Expected, b.publish, p, done)
+		return
+	}
+	b.publish(p, done)
+}
+
+func (b *Bus) publish(p partition.Publish, done func(partition.Published)) {
 	subj := membershipSubject(&p.Register)
 	if b.transitionCache.refuses(subj, p.Expected) {
 		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
@@ -28,6 +36,7 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	report := b.publishTrace(p, &w.msg, done)
 	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
+			b.records.noteUsed(p.Expected, seq)
 			b.onTransitionStored(subj, p)
 		}
 		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
@@ -64,6 +73,14 @@ func mustToken(key membership.UserKey) subject.Token {
 // ReadRegister reads a membership record's last transition from the stream's leader. From it a new owner learns
 // which transitions the old owner has already stored.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
+	if r.Deferrable { // the server reads the file even if it has its index
+		inTurn(b, r.Register.Key, r.Known, b.readRegister, r, done)
+		return
+	}
+	b.readRegister(r, done)
+}
+
+func (b *Bus) readRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	q := getQuery{Last: membershipSubject(&r.Register)}
 	if last, ok := b.transitionCache.take(q.Last, &r.Register); ok {
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})

@@ -45,6 +45,9 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 	f.holdForStep(in.Kind)
 	e := uc.entry(key)
 	uc.keepInMemory(e, &in)
+	if isUrgent(e, &in) {
+		uc.m.publisher.expedite(e)
+	}
 	if e.takesNewInput() {
 		uc.send(e, in, f)
 		return

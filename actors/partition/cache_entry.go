@@ -63,6 +63,8 @@ type entry struct {
 	transfers int32       // transfers not stored
 	records   []memberRecord
 
+	urgentUpTo uint64 // the transitions of the messages up to this sequence are not deferred
+
 	captures          uint32 // how often the state was captured
 	capturedTransfers int32  // the part of transfers that precedes the last capture
 

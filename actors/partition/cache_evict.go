@@ -152,6 +152,7 @@ func (uc *userCache) listed() iter.Seq[*entry] {
 // markVisitor admits a transient user to the cache.
 func (uc *userCache) markVisitor(e *entry) {
 	e.visitor = true
+	uc.m.timers.promote(e)
 	if e.inLRU {
 		uc.transient.remove(e)
 		uc.visitors.push(e)

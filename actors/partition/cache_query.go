@@ -11,6 +11,7 @@ func (uc *userCache) onQuery(in Query) {
 	if !e.visitor && !in.Background {
 		uc.markVisitor(e)
 	}
+	uc.m.publisher.expedite(e)
 	if e.takesNewInput() {
 		uc.inspect(e, in.ID)
 		return

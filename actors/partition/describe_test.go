@@ -106,6 +106,9 @@ func describeAlarm(e partition.Alarm) string {
 func describePublish(e partition.Publish) string {
 	line := fmt.Sprintf("publish key=%s audience=%s %s n=%d position=%s expected=%d", e.Register.Key, e.Register.Audience,
 		e.Transition.Kind, e.N, e.Transition.Position, e.Expected)
+	if e.Deferrable {
+		line += " deferrable"
+	}
 	if e.Trace != nil {
 		line += fmt.Sprintf(" trace=%s stored=%d", e.Trace.Parent, e.Stored/1e6)
 	}

@@ -27,6 +27,7 @@
 //	cache_pack.go                       compressed snapshots of passivated users
 //	cache_rebuild.go      rebuilder     recovery from an undecodable snapshot
 //	publish.go            publisher     how a transition is stored exactly once
+//	publish_defer.go                    how old members' transitions yield to visitors'
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
 //	merge.go              merger        how identity merges and copies cross partitions
 //	edit.go               editor        how a change of definitions reaches a stored user

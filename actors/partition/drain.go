@@ -21,6 +21,7 @@ const drainRoundsMax = 4
 // onDrain starts the handover. A partition that is still catching up serves no users, so it stops reading at
 // once.
 func (dr *drainer) onDrain() {
+	dr.m.publisher.expediteAll()
 	switch {
 	case dr.roundsLeft > 0 || dr.m.phase == draining:
 	case dr.m.phase != running || dr.m.upgrader.current != nil: // the next owner repeats the unsaved work

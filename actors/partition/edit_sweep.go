@@ -161,7 +161,9 @@ func (sw *sweeper) pump() {
 	}
 	s := sw.queue[0]
 	sw.advance(s)
-	if (len(s.behind) > 0 || s.lacksIndexes() && !s.fetching) && !s.resting {
+	catchesUp := len(s.behind) > 0 && !sw.m.publisher.crowded()
+	needsIndex := s.lacksIndexes() && !s.fetching
+	if (catchesUp || needsIndex) && !s.resting {
 		s.resting = true
 		sw.m.emit(Rest{})
 	}

@@ -115,12 +115,15 @@ type Publish struct {
 	Transition *membership.Transition
 	Stored     int64 // the message's timestamp in the log, Unix nanoseconds
 	Trace      *Trace
+	Deferrable bool // a [DeferringBus] may delay it until an [Expedite]
 }
 
 // ReadRegister asks for a membership record's last message: [RegisterRead].
 type ReadRegister struct {
-	Register RegisterKey
-	Attempt  uint64
+	Register   RegisterKey
+	Attempt    uint64
+	Known      uint64 // the record's last known sequence, or 0
+	Deferrable bool   // as in [Publish]
 }
 
 // Reject stores an invalid message with the reason: [RejectStored]. It is idempotent by Seq.

@@ -23,12 +23,13 @@ import (
 // No transition is lost either. Until it is stored or skipped, its message stays in flight, so no
 // checkpoint passes it (rule 6), and its user is not saved, so a replay derives it again (rule 4).
 //
-// publish_loss.go handles a stream that has lost its tail.
+// publish_defer.go lets background work yield to visitors, and publish_loss.go handles a stream that has lost its tail.
 type publisher struct {
 	m *Machine
 
-	unacked  int    // sum of entry.unacked
-	attempts uint64 // ID of the last Publish or ReadRegister; none is reused
+	unacked    int    // sum of entry.unacked
+	deferrable int    // of those, the transitions whose unanswered request may be waiting for its turn
+	attempts   uint64 // ID of the last Publish or ReadRegister; none is reused
 
 	last     StoredTransition // the acknowledged transition with the highest sequence
 	losses   uint64           // Checkpoint.Losses, plus those detected since
@@ -40,6 +41,9 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	if pb.m.without(RulePosition) && f != nil {
 		t.Position.At = f.at.logTime
 		t.Position.Seq = f.at.seq
+	}
+	if t.Cause == membership.CauseMerge { // also that of a deadline, when a merge has timed out
+		pb.expedite(e)
 	}
 	f.hold()
 	pb.expectAck(e)
@@ -83,6 +87,7 @@ func (pb *publisher) compareAndSet(e *entry, r *memberRecord) {
 	out := Publish{
 		Register: r.key(e), Transition: p.transition,
 		Expected: r.Sequence, N: r.N + 1, Attempt: p.attempt,
+		Deferrable: pb.markDeferrable(e, r),
 	}
 	if cause := p.cause(); cause != nil {
 		out.Stored = cause.Time
@@ -109,6 +114,7 @@ func (pb *publisher) onPublished(in Published) {
 	if r == nil {
 		return
 	}
+	pb.unmarkDeferrable(r.first)
 	assumeStored := in.Outcome == Doubt && pb.m.without(RuleReread)
 	if in.Outcome != Stored && !assumeStored {
 		pb.readRecord(e, r)
@@ -136,7 +142,10 @@ func (pb *publisher) noteStored(e *entry, r *memberRecord, in Published) {
 // readRecord reads a membership record on behalf of its first queued transition.
 func (pb *publisher) readRecord(e *entry, r *memberRecord) {
 	r.first.attempt = pb.newAttempt()
-	pb.m.emit(ReadRegister{Register: r.key(e), Attempt: r.first.attempt})
+	pb.m.emit(ReadRegister{
+		Register: r.key(e), Attempt: r.first.attempt,
+		Known: r.Sequence, Deferrable: pb.markDeferrable(e, r),
+	})
 }
 
 // onRegisterRead adopts the record's last message and decides again. If an earlier owner stored the transition
@@ -147,6 +156,7 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 		return
 	}
 	r.first.attempt = 0
+	pb.unmarkDeferrable(r.first)
 	pb.requeueSkipped(e, r)
 	pb.adoptLast(e, r, in.Last)
 	pb.reportMove(e.key, &r.Register, false)

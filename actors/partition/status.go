@@ -34,6 +34,7 @@ type Status struct {
 	Saved          int   // keys that may have a snapshot
 	Dirty          int   // upper bound of the users stepped since they were saved
 	Unacknowledged int   // transitions, rejections and transfers not yet stored
+	Deferrable     int   // of those, the transitions that a [DeferringBus] may be delaying
 	Giving         int   // transfers not yet stored
 	Stuck          []int // partitions whose logs have accepted no transfer for several checkpoint intervals
 	Deadlines      int   // keys with a deadline, active or not
@@ -75,7 +76,8 @@ func (m *Machine) Status() Status {
 		Checkpoint: m.checkpoints.stored, Reconciled: m.log.caughtUp && !m.reconciler.owed,
 		Undone: m.log.inFlight.len, Held: m.cache.held, Sessions: len(m.cache.entries), Packed: m.cache.packed.len,
 		Saved: m.scanner.saved.hashes.Len(), Dirty: len(m.checkpoints.dirty), Unacknowledged: m.unacknowledged(),
-		Giving: m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue), Swept: m.sweeper.progress(),
+		Deferrable: m.publisher.deferrable,
+		Giving:     m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue), Swept: m.sweeper.progress(),
 	}
 	if u := m.upgrader.current; u != nil {
 		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: u.keys.Len()}

@@ -24,17 +24,28 @@ type timers struct {
 	lead      *clockLead // nil unless ingestion time is ahead of the clock
 }
 
-// fireDue delivers a tick to each user with a deadline up to the flight's ingestion time, earliest first and
-// within the budget. The tick carries the message's sequence minus one, so that it precedes the message's own
-// input.
+// fireDue delivers a tick to each user with a deadline up to the flight's ingestion time, within the budget: to
+// visitors first, and otherwise earliest first. The rest stay due, and later messages fire them (rule 1).
+//
+// The tick carries the message's sequence minus one, so that it precedes the message's own input.
 func (tm *timers) fireDue(f *flight) {
-	for range tm.budget() {
-		key, ok := tm.due(f.at.logTime)
+	tick := rules.Input{Kind: rules.TickInput, At: f.at.logTime, Seq: f.at.seq - 1}
+	left := tm.budget(tm.spareWork())
+	for range tm.budget(tm.spareForVisitors()) {
+		key, ok := tm.visitors.due(tick.At)
+		if !ok {
+			break
+		}
+		tm.m.cache.deliver(key, tick, f)
+		tm.m.publisher.expedite(tm.m.cache.entries[key])
+		left--
+	}
+	for ; left > 0 && !tm.m.publisher.crowded(); left-- {
+		key, ok := tm.others.due(tick.At)
 		if !ok {
 			return
 		}
-		in := rules.Input{Kind: rules.TickInput, At: f.at.logTime, Seq: f.at.seq - 1}
-		tm.m.cache.deliver(key, in, f)
+		tm.m.cache.deliver(key, tick, f)
 	}
 }
 
@@ -43,22 +54,35 @@ func (tm *timers) fireDue(f *flight) {
 const (
 	deadlineWorkMax  = 256
 	deadlineShareMin = 16
+	// visitorReserve is the number of transitions that visitors' deadlines may have in flight when background work
+	// has used up the share.
+	visitorReserve = 8
 	// busyTickDelay postpones the tick for overdue deadlines while the share is used up, in milliseconds. The tick
 	// is not omitted, because other work may use the share indefinitely.
 	busyTickDelay = 100
 )
 
-// spareWork returns the unused part of the partition's share of deadlineWorkMax.
+// share returns the partition's share of deadlineWorkMax.
+func (tm *timers) share() int { return max(deadlineWorkMax/tm.m.cfg.Partitions, deadlineShareMin) }
+
+// spareWork returns the unused part of the share.
 func (tm *timers) spareWork() int {
-	share := max(deadlineWorkMax/tm.m.cfg.Partitions, deadlineShareMin)
-	return share - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
+	return tm.share() - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
 }
 
-// budget returns how many deadlines the current message may fire. The rest stay due, and later messages fire them
-// (rule 1).
-func (tm *timers) budget() int {
+// spareForVisitors is spareWork with the visitors' reserve. That ends before their own saves could pause reading.
+func (tm *timers) spareForVisitors() int {
+	if tm.m.cache.loading+tm.m.cache.evicting >= tm.m.cfg.SavesMax/2 {
+		return tm.spareWork()
+	}
+	urgent := tm.m.publisher.unacked - tm.m.publisher.deferrable
+	return max(tm.spareWork(), visitorReserve-urgent)
+}
+
+// budget returns how many deadlines the current message may fire, given the spare work.
+func (tm *timers) budget(spare int) int {
 	room := tm.m.log.pendingMax() - tm.m.log.pending()
-	return max(min(tm.spareWork(), room), deadlinesMin)
+	return max(min(spare, room), deadlinesMin)
 }
 
 // tickTimeout is the time, in milliseconds, after which a tick that has not come back through the log is
@@ -85,17 +109,18 @@ func (tm *timers) pump() {
 	if tm.m.phase != running || !tm.m.log.opened || tm.m.backfiller.current.blocks() {
 		return
 	}
-	next := tm.earliest()
+	next := tm.visitors.earliest()
 	if tm.lead != nil {
 		next = min(next, tm.m.log.read.logTime+leadStep)
 	}
-	overdue := next <= tm.m.log.read.logTime
-	if next == membership.Never || overdue && tm.m.log.paused {
+	other := tm.others.earliest()
+	overdue := min(next, other) <= tm.m.log.read.logTime
+	if min(next, other) == membership.Never || (overdue && tm.m.log.paused) {
 		return // overdue deadlines wait for capacity, and another tick would fire hardly any
 	}
-	at := max(tm.lead.when(next), tm.tickAfter)
-	if overdue && tm.spareWork() <= 0 {
-		at = max(at, tm.tickAfter+busyTickDelay)
+	at := tm.tickTime(next, tm.spareForVisitors())
+	if otherAt := tm.tickTime(other, tm.spareWork()); otherAt < at {
+		next, at = other, otherAt
 	}
 	if tm.tickSent > 0 {
 		at = max(at, tm.tickSent+tickTimeout)
@@ -111,6 +136,15 @@ func (tm *timers) pump() {
 		at = tm.m.now + tickTimeout
 	}
 	tm.arm(at)
+}
+
+// tickTime returns when to append the tick for a deadline, by the wall clock.
+func (tm *timers) tickTime(deadline int64, spare int) int64 {
+	at := max(tm.lead.when(deadline), tm.tickAfter)
+	if overdue := deadline <= tm.m.log.read.logTime; overdue && spare <= 0 {
+		return max(at, tm.tickAfter+busyTickDelay)
+	}
+	return at
 }
 
 // arm requests a [Clock] at or before an instant.

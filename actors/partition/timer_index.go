@@ -5,9 +5,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timerIndex holds the next deadline of every key of the partition. A key with an entry has it there, so that
-// an event needs no lookup. All other keys, which may be millions, are in a compact queue. No key is in both.
+// timerIndex holds the next deadline of every key of the partition. Visitors' deadlines are apart from the others,
+// so that they need not wait when those of many stored users fall due together. No key is in both.
 type timerIndex struct {
+	visitors deadlines
+	others   deadlines
+}
+
+// deadlines orders keys by their next deadline. A key with an entry has it there, so that an event needs no lookup.
+// All other keys, which may be millions, are in a compact queue. No key is in both.
+type deadlines struct {
 	active keyindex.Timers[*entry]
 	idle   keyindex.Queue
 }
@@ -15,20 +22,46 @@ type timerIndex struct {
 // Before orders entries by key.
 func (e *entry) Before(other *entry) bool { return e.key < other.key }
 
-func (x *timerIndex) len() int { return x.active.Len() + x.idle.Len() }
+func (x *timerIndex) len() int { return x.visitors.len() + x.others.len() }
+
+// activeOf returns the heap that holds an entry's deadline.
+func (x *timerIndex) activeOf(e *entry) *keyindex.Timers[*entry] {
+	if e.visitor {
+		return &x.visitors.active
+	}
+	return &x.others.active
+}
+
+// idleOf returns the queue that holds the deadline of a key without an entry, if it has one.
+func (x *timerIndex) idleOf(key membership.UserKey) *keyindex.Queue {
+	if _, ok := x.visitors.idle.Get(string(key)); ok {
+		return &x.visitors.idle
+	}
+	return &x.others.idle
+}
 
 // attach moves the deadline of a key to its new entry.
 func (x *timerIndex) attach(e *entry) {
-	if at, ok := x.idle.Delete(string(e.key)); ok {
+	if at, ok := x.idleOf(e.key).Delete(string(e.key)); ok {
 		x.set(e, at)
 	}
 }
 
-// detach keeps the deadline of an entry that is dropped.
-func (x *timerIndex) detach(e *entry) { x.idleAtLatest(e.key, x.active.Remove(&e.timer)) }
+// detach keeps the deadline of an entry that is dropped. It remains a visitor's if the visit may last that long.
+func (x *timerIndex) detach(e *entry) {
+	at := x.activeOf(e).Remove(&e.timer)
+	if e.visitor && at < e.used+keptIdleMax {
+		x.visitors.idle.Set(string(e.key), at)
+		return
+	}
+	x.idleAtLatest(e.key, at)
+}
+
+// promote moves the deadline of an entry that has just become a visitor.
+func (x *timerIndex) promote(e *entry) { x.set(e, x.others.active.Remove(&e.timer)) }
 
 // set gives the entry's next deadline.
-func (x *timerIndex) set(e *entry, at int64) { x.active.Set(e, &e.timer, at) }
+func (x *timerIndex) set(e *entry, at int64) { x.activeOf(e).Set(e, &e.timer, at) }
 
 // atLatest gives the entry a deadline unless an earlier one is known.
 func (x *timerIndex) atLatest(e *entry, at int64) { x.set(e, min(at, e.timer.At())) }
@@ -45,8 +78,9 @@ func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64) {
 	if at == membership.Never {
 		return
 	}
-	if known, ok := x.idle.Get(string(key)); !ok || at < known {
-		x.idle.Set(string(key), at)
+	idle := x.idleOf(key)
+	if known, ok := idle.Get(string(key)); !ok || at < known {
+		idle.Set(string(key), at)
 	}
 }
 
@@ -55,47 +89,57 @@ func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
 	if at == membership.Never {
 		return
 	}
-	if _, ok := x.idle.Get(string(key)); !ok {
-		x.idle.Set(string(key), at)
+	idle := x.idleOf(key)
+	if _, ok := idle.Get(string(key)); !ok {
+		idle.Set(string(key), at)
 	}
 }
 
 // idleUntil returns the keys without an entry whose deadline is at or before an instant, and reports whether
 // there are no more than most.
 func (x *timerIndex) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
-	var deadlines []int64
-	for x.idle.MinValue() <= until && len(keys) < most {
-		key := x.idle.MinKey()
-		at, _ := x.idle.Delete(key)
-		keys, deadlines = append(keys, membership.UserKey(key)), append(deadlines, at)
+	visitors, allVisitors := x.visitors.idleUntil(until, most)
+	others, allOthers := x.others.idleUntil(until, most-len(visitors))
+	return append(visitors, others...), allVisitors && allOthers
+}
+
+func (d *deadlines) len() int { return d.active.Len() + d.idle.Len() }
+
+func (d *deadlines) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
+	var instants []int64
+	for d.idle.MinValue() <= until && len(keys) < most {
+		key := d.idle.MinKey()
+		at, _ := d.idle.Delete(key)
+		keys = append(keys, membership.UserKey(key))
+		instants = append(instants, at)
 	}
-	all = x.idle.MinValue() > until
+	all = d.idle.MinValue() > until
 	for i, key := range keys {
-		x.idle.Set(string(key), deadlines[i])
+		d.idle.Set(string(key), instants[i])
 	}
 	return keys, all
 }
 
 // earliest returns the next deadline of any key, membership.Never if there is none.
-func (x *timerIndex) earliest() int64 {
-	_, active := x.active.First(membership.Never)
-	return min(active, x.idle.MinValue())
+func (d *deadlines) earliest() int64 {
+	_, active := d.active.First(membership.Never)
+	return min(active, d.idle.MinValue())
 }
 
 // due takes the first key, by deadline and then by name, whose deadline is at or before now.
 // The key has no deadline until it is set again.
-func (x *timerIndex) due(now int64) (membership.UserKey, bool) {
-	e, active := x.active.First(membership.Never)
-	idle := x.idle.MinValue()
+func (d *deadlines) due(now int64) (membership.UserKey, bool) {
+	e, active := d.active.First(membership.Never)
+	idle := d.idle.MinValue()
 	if min(active, idle) > now {
 		return "", false
 	}
 	if idle <= active {
-		if key := x.idle.MinKey(); idle < active || key < string(e.key) {
-			x.idle.Delete(key)
+		if key := d.idle.MinKey(); idle < active || key < string(e.key) {
+			d.idle.Delete(key)
 			return membership.UserKey(key), true
 		}
 	}
-	x.set(e, membership.Never)
+	d.active.Set(e, &e.timer, membership.Never)
 	return e.key, true
 }

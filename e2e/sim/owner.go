@@ -53,7 +53,7 @@ func (w *world) startOwner(n *node, p int) *owner {
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
 		ErasureList: true, StoreBackfills: true, NoActivity: w.userConfig().NoActivity, Forget: w.userConfig().Forget,
-		Unaffected: w.unaffected(), StagedErasure: true,
+		Unaffected: w.unaffected(), StagedErasure: true, Defer: true,
 	}
 	if w.turn%5 > 1 {
 		trackMembers(&cfg)
@@ -178,6 +178,8 @@ func (o *owner) execute(e partition.Effect) {
 	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplaySkipped, partition.ReplayDrop, partition.ReplayEnd,
 		partition.ReplayPack, partition.ReplayUnpack:
 		o.replayed(e)
+	case partition.Expedite:
+		o.expedite(e.Key)
 	case partition.Dropped: // the stored results are checked instead
 	case partition.LossNoticed: // every owner reconciles when the world heals
 	case partition.Reconciled:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // request is one effect in flight to the bus. If its owner is nil or gone, it is executed without a response.
@@ -78,6 +79,28 @@ func (w *world) send(r request) {
 		w.fault("write delayed")
 		w.delayed = append(w.delayed, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(2000)})
 		o.respond(doubt)
+	}
+}
+
+// deferrableKey reports whether the bus may defer a request, and whose it is.
+func deferrableKey(e partition.Effect) (membership.UserKey, bool) {
+	switch e := e.(type) {
+	case partition.Publish:
+		return e.Register.Key, e.Deferrable
+	case partition.ReadRegister:
+		return e.Register.Key, e.Deferrable
+	}
+	return "", false
+}
+
+// expedite ends the wait of a key's deferred requests.
+func (o *owner) expedite(key membership.UserKey) {
+	for i := range o.requests {
+		r := &o.requests[i]
+		if waiting, deferrable := deferrableKey(r.effect); deferrable && waiting == key {
+			o.w.faults["transition expedited"]++
+			r.notYet = o.w.turn
+		}
 	}
 }
 

@@ -240,6 +240,11 @@ func (o *owner) sendOne() bool {
 			r.notYet = o.w.turn + o.w.source.IntN(6000)
 			return true
 		}
+		if _, deferrable := deferrableKey(r.effect); deferrable && r.notYet == 0 && o.w.chance(50) {
+			o.w.fault("transition deferred")
+			r.notYet = o.w.turn + o.w.source.IntN(1500)
+			return true
+		}
 		if r.notYet == 0 && o.w.delaysTransfer(r.effect) {
 			o.w.fault("transfer delayed")
 			r.notYet = o.w.turn + o.w.source.IntN(8000)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -34,40 +35,52 @@ func batchedCounter(r *ingest.Receiver) prometheus.Collector {
 		func() float64 { return float64(r.Stored()) })
 }
 
-// backlogLow is the backlog at which a node is ready for a bulk load's next burst. Live traffic keeps it above 0.
-const backlogLow = 64
+const (
+	// backlogLow is the backlog at which a node is ready for a bulk load's next burst. Live traffic keeps it above 0.
+	backlogLow = 64
+	// deferredMax is the number of deferred transitions beyond which a bulk load must wait longer. Thousands would
+	// pause the logs, and so delay live events.
+	deferredMax = 256
+)
 
 func (s *services) paceQuery() api.Query {
-	return api.NewLenientQuery[struct{}, struct{}](api.Spec{Subject: ingest.SubjectPace}, s.pace)
+	return api.NewLenientQuery[struct{}, ingest.Pace](api.Spec{Subject: ingest.SubjectPace}, s.pace)
 }
 
-// pace responds once no node has a backlog, or after [ingest.PaceWaitMax]. The response is empty, because
-// producers may read nothing.
+// pace responds once no node has a backlog, or after [ingest.PaceWaitMax]. The response has no figures,
+// because producers may read nothing.
 func (s *services) pace(ctx context.Context, _ []byte) (any, error) {
 	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
-	ctx, cancel := context.WithTimeout(ctx, ingest.PaceWaitMax)
+	ctx, cancel := context.WithTimeout(ctx, 2*ingest.PaceWaitMax) // the others respond after their own wait
 	defer cancel()
 	var others sync.WaitGroup
-	defer others.Wait()
+	var again atomic.Bool
 	for _, p := range m.member.Peers() {
 		if p.ID != m.member.ID() {
-			others.Go(func() { _, _ = s.nc.RequestWithContext(ctx, subject.NodeRequest(p.ID, "pace"), nil) }) // a silent node only uses up the time
+			others.Go(func() {
+				pace, _ := ingest.RequestPace(ctx, s.nc, subject.NodeRequest(p.ID, "pace")) // a silent node only uses up the time
+				if pace.Again {
+					again.Store(true)
+				}
+			})
 		}
 	}
-	return awaitBacklog(ctx, m.actors), nil
+	own := awaitBacklog(ctx, m.actors)
+	others.Wait()
+	return ingest.Pace{Again: own.Again || again.Load()}, nil
 }
 
 // awaitBacklog waits until a node's backlog is low, for at most [ingest.PaceWaitMax].
-func awaitBacklog(ctx context.Context, n *actors.Node) struct{} {
+func awaitBacklog(ctx context.Context, n *actors.Node) ingest.Pace {
 	for began := time.Now(); n.Backlog() > backlogLow && time.Since(began) < ingest.PaceWaitMax; {
 		if retry.Sleep(ctx, time.Millisecond) != nil {
 			break
 		}
 	}
-	return struct{}{}
+	return ingest.Pace{Again: n.Deferred() > deferredMax}
 }
 
 // natsFiles checks the server's configuration files. An older server logs each check, so

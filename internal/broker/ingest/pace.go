@@ -2,7 +2,10 @@ package ingest
 
 import (
 	"context"
+	"encoding/json"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
@@ -23,9 +26,28 @@ const (
 	burstMin = 96
 	// paceTimeout is how long a sender waits for the response.
 	paceTimeout = 4 * PaceWaitMax
+	// paceRepeatsMax bounds the repetitions of the request before one burst.
+	paceRepeatsMax = 20
 	// After a request without a response, a sender is unpaced for a time that grows between these bounds.
 	unpacedMin, unpacedMax = 100 * time.Millisecond, time.Minute
 )
+
+// Pace is a node's response to [SubjectPace].
+type Pace struct {
+	Again bool `json:"again,omitempty" doc:"Many transitions of old members are still waiting. Repeat the request before sending more."`
+}
+
+// RequestPace waits for the response on a subject. Any response but a [Pace] lets the load continue.
+func RequestPace(ctx context.Context, nc *nats.Conn, subject string) (pace Pace, err error) {
+	ctx, cancel := context.WithTimeout(ctx, paceTimeout)
+	defer cancel()
+	response, err := nc.RequestWithContext(ctx, subject, nil)
+	if err != nil {
+		return Pace{}, err
+	}
+	_ = json.Unmarshal(response.Data, &pace)
+	return pace, nil
+}
 
 // pacer is the state of a paced sender.
 type pacer struct {
@@ -78,15 +100,23 @@ func (s *Sender) endBurst(ctx context.Context) error {
 		return err
 	}
 	asked := time.Now()
-	bounded, cancel := context.WithTimeout(ctx, paceTimeout)
-	defer cancel()
-	if _, err := s.nc.RequestWithContext(bounded, SubjectPace, nil); err != nil {
+	if err := s.awaitNodes(ctx); err != nil {
 		p.misses++
 		p.resumeAt = time.Now().Add(retry.Backoff(p.misses, unpacedMin, unpacedMax))
 		return ctx.Err()
 	}
 	p.misses = 0
 	p.resize(time.Since(p.began), time.Since(asked))
+	return nil
+}
+
+// awaitNodes waits until the nodes are ready for the next burst.
+func (s *Sender) awaitNodes(ctx context.Context) error {
+	for range paceRepeatsMax {
+		if pace, err := RequestPace(ctx, s.nc, SubjectPace); !pace.Again {
+			return err
+		}
+	}
 	return nil
 }
 

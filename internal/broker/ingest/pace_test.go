@@ -3,6 +3,8 @@ package ingest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +53,23 @@ func TestPacedSenderWaits(t *testing.T) {
 	f.enqueueAll(s, append([]Message{next}, l.events(3*burstMin, 100)...))
 	f.flush(s)
 	f.audit(&l)
+}
+
+func TestPacedSenderRepeatsItsRequestWhileAsked(t *testing.T) {
+	t.Parallel()
+	for busy, want := range map[int64]int64{0: 1, 3: 4, 1000: paceRepeatsMax} {
+		f := newFixture(t)
+		node := f.connect("usher")
+		var requests atomic.Int64
+		_, err := node.Subscribe(SubjectPace, func(m *nats.Msg) {
+			_ = m.Respond(fmt.Appendf(nil, `{"again":%t}`, requests.Add(1) <= busy))
+		})
+		testutil.Must(t, errors.Join(err, node.Flush()))
+		testutil.Must(t, f.sender("producer", Config{Paced: true}).awaitNodes(f.ctx))
+		if got := requests.Load(); got != want {
+			t.Errorf("%d busy responses: got %d requests, want %d", busy, got, want)
+		}
+	}
 }
 
 // TestPacedSenderWithoutResponses: a load proceeds if no node responds, and causes no error on an old server.

@@ -210,6 +210,6 @@ func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error], err error) ([]*
 	return all, nil
 }
 
-// atOnce is how many logs or membership records are read concurrently, and singlesAtOnce how many single
+// atOnce is how many logs are read concurrently, and singlesAtOnce how many single
 // messages. With fewer of those in flight, round trips would dominate.
 const atOnce, singlesAtOnce = 8, 128

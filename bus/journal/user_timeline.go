@@ -217,12 +217,12 @@ func (j *Journal) Changes(ctx context.Context, t *Timeline) error {
 
 // transitions reads the transitions of a user's most recently changed membership records, latest first.
 func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMessage, error) {
-	last, err := collect(jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.StreamTransitions, []string{pattern}))
+	last, err := leader.Latest(ctx, j.streams.Conn(), subject.StreamTransitions, pattern)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(last, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) })
-	records, failed := parallel.Map(min(len(last), registersMax), atOnce, func(i int) ([]*leader.Message, error) {
+	// One at a time, because the stream stores nothing while the server reads an old file.
+	records, failed := parallel.Map(min(len(last), registersMax), 1, func(i int) ([]*leader.Message, error) {
 		return leader.History(ctx, j.streams.Conn(), subject.StreamTransitions, last[i].Subject)
 	})
 	all := slices.Concat(records...)

@@ -68,10 +68,17 @@ func (f *filter) keyedExit(ctx context.Context, d *delivery, last *record) (verd
 	return verdict{send: exit}, nil
 }
 
+// sameFileMax is the distance from an exit beyond which its entry is probably in another of the server's files.
+const sameFileMax = 4096
+
 // withEntryAddress returns an exit with the address fields that its entry has.
 func (f *filter) withEntryAddress(ctx context.Context, exit *record) (*record, error) {
 	if exit.predecessor == 0 {
 		return exit, nil
+	}
+	if exit.seq-exit.predecessor > sameFileMax {
+		f.readingOld.Lock()
+		defer f.readingOld.Unlock()
 	}
 	entry, err := f.read(ctx, query{Seq: exit.predecessor})
 	if err != nil || entry == nil || entry.subject != exit.subject {

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -145,47 +143,32 @@ func transitionsOf(ctx context.Context, js jetstream.JetStream, key usher.UserKe
 	if len(all) == 0 {
 		return nil, nil
 	}
-	latest, err := collectRecords(jetstreamext.GetLastMsgsFor(ctx, js, subject.StreamTransitions, []string{subject.UserTransitions(token)}))
+	messages, err := leader.Latest(ctx, js.Conn(), subject.StreamTransitions, subject.UserTransitions(token))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read a user's transitions: %w", err)
 	}
-	latest = slices.DeleteFunc(latest, func(r *record) bool {
+	latest := slices.DeleteFunc(readable(messages), func(r *record) bool {
 		return !slices.ContainsFunc(all, func(d *stored) bool { return d.follows(r.Audience) })
 	})
-	slices.SortFunc(latest, newestFirst)
 	var transitions []*record
 	for _, last := range latest[:min(len(latest), membershipsMax)] {
 		history, err := leader.History(ctx, js.Conn(), subject.StreamTransitions, last.subject)
 		if err != nil {
 			return nil, fmt.Errorf("read a user's transitions: %w", err)
 		}
-		for _, m := range history {
-			if r, err := newRecord(m.Subject, m.Seq, m.Time, m.Header(), m.Data); err == nil {
-				transitions = append(transitions, r)
-			}
-		}
+		transitions = append(transitions, readable(history)...)
 	}
 	return transitions, nil
 }
 
-// collectRecords reads a batch of stored transitions, without the unreadable ones.
-func collectRecords(messages iter.Seq2[*jetstream.RawStreamMsg, error], err error) ([]*record, error) {
-	if err != nil {
-		return nil, fmt.Errorf("read a user's transitions: %w", err)
-	}
-	var records []*record
-	for m, err := range messages {
-		if errors.Is(err, jetstreamext.ErrNoMessages) {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read a user's transitions: %w", err)
-		}
-		if r, err := newRecord(m.Subject, m.Sequence, m.Time, m.Header, m.Data); err == nil {
+// readable decodes stored transitions, without the unreadable ones.
+func readable(messages []*leader.Message) (records []*record) {
+	for _, m := range messages {
+		if r, err := newRecord(m.Subject, m.Seq, m.Time, m.Header(), m.Data); err == nil {
 			records = append(records, r)
 		}
 	}
-	return records, nil
+	return records
 }
 
 // deliveriesTo returns the outcomes of the transitions that concern a destination.

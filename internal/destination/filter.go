@@ -3,6 +3,7 @@ package destination
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,9 @@ type filter struct {
 	// paused lets a trigger obey a pause or a skip that its node has yet to notice. It is nil for a webhook, and
 	// reads only the channel's switch for a redrive.
 	paused func(context.Context) (bool, error)
+
+	// readingOld is held while an old entry is read. The server reads its whole file, and stores nothing meanwhile.
+	readingOld sync.Mutex
 
 	// scheduler is that of a campaign's current term, or nil.
 	scheduler  atomic.Pointer[scheduler]

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -51,6 +52,28 @@ func History(ctx context.Context, nc *nats.Conn, stream, subject string) ([]*Mes
 		all, q.Seq = slices.Insert(all, i, m), m.Seq+1
 	}
 	return all, nil
+}
+
+// Latest returns the last message of each subject that matches a filter, the newest first. It reads one at a time:
+// for a batch, the server would read all their files in one go, and store nothing meanwhile.
+func Latest(ctx context.Context, nc *nats.Conn, stream, filter string) ([]*Message, error) {
+	r := subjectReader{nc, stream, filter}
+	state, err := r.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var latest []*Message
+	for subject := range state.Subjects {
+		m, err := r.get(ctx, Query{Last: subject})
+		if err != nil {
+			return nil, err
+		}
+		if m != nil {
+			latest = append(latest, m)
+		}
+	}
+	slices.SortFunc(latest, func(a, b *Message) int { return cmp.Compare(b.Seq, a.Seq) })
+	return latest, nil
 }
 
 type subjectReader struct {

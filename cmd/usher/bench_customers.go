@@ -121,7 +121,12 @@ func printBenchSetUp(term *terminal, r *bench.CustomerReport) {
 
 func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	printBenchSetUp(term, r)
-	term.print("Workload  %s with ten traits, four audiences, 200 live events/s; transitions and members verified", count(r.Settings.Customers, "customer"))
+	audiences := "four audiences"
+	if slices.Contains(r.Settings.Rows, bench.RowExits) {
+		audiences = "six audiences"
+	}
+	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified", 
+		count(r.Settings.Customers, "customer"), audiences)
 	term.print("")
 	const columns = "%-33s %8s %8s %10s %8s %9s %12s %24s"
 	line := func(cells ...any) { term.print("%s", strings.TrimRight(fmt.Sprintf(columns, cells...), " ")) }
@@ -152,6 +157,11 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 		}
 	}
 	term.print("")
+	for i := range r.Rows {
+		if row := &r.Rows[i]; row.Deadlines.Samples > 0 {
+			term.print("%s: the visitors' deadlines have a p99 of %.1f ms.", row.Title, row.Deadlines.P99)
+		}
+	}
 	if last := &r.Rows[len(r.Rows)-1]; last.Events > 0 {
 		events := float64(last.Events)
 		term.print("Visits, with 100 more audiences: %s, %.0f a second, %.0f µs of CPU each.", count(last.Events, "event"), events/last.Seconds, 1e6*last.CPUSeconds/events)

@@ -16,6 +16,7 @@ import (
 
 // The rows that [CustomerSettings.Rows] selects from. Every run has the rows idle, load and restart.
 const (
+	RowExits     = "exits"     // 10,000 old members exit by a sync, by time and by an edit; every customer enters one more audience
 	RowReturning = "returning" // first events of new visitors, and of stored customers at two rates
 	RowUnmatched = "unmatched" // a new audience that no stored customer can match
 	RowTrait     = "trait"     // a new audience that 1% of the customers match
@@ -27,7 +28,7 @@ const (
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
-	return []string{RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
+	return []string{RowExits, RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
 }
 
 // CustomerSettings describe a run of [RunCustomers]. The caller validates them.
@@ -81,8 +82,10 @@ type Row struct {
 	MemoryBytes int64   `json:"memoryBytes"` // the peak of the nodes' and servers' total resident memory
 	Cached      int     `json:"cached"`      // users in the nodes' memory afterwards
 	// Live is the latency of the visitors on the site, and First that of the first event of each arriving user.
-	Live      Percentiles `json:"live"`
-	First     Percentiles `json:"first,omitzero"`
+	Live  Percentiles `json:"live"`
+	First Percentiles `json:"first,omitzero"`
+	// Deadlines is how late the exits by time of the visitors on the site arrive.
+	Deadlines Percentiles `json:"deadlines,omitzero"`
 	Processes []Usage     `json:"processes"`
 	// CommandMemoryBytes is the peak resident memory of the operator's command.
 	CommandMemoryBytes int64 `json:"commandMemoryBytes,omitempty"`

@@ -27,10 +27,11 @@ type installation struct {
 	traffic  traffic
 	members  map[membership.AudienceKey]int // expected
 
-	compacted  atomic.Bool   // a node has logged compactedMessage
-	commandCPU time.Duration // of the current row's commands
-	commandPID atomic.Int64  // of the running command, or 0
-	idleCores  float64       // used with only the visitors on the site; 0 until measured
+	compacted   atomic.Bool   // a node has logged compactedMessage
+	commandCPU  time.Duration // of the current row's commands
+	commandPID  atomic.Int64  // of the running command, or 0
+	restartTime time.Duration // of the row restart
+	idleCores   float64       // used with only the visitors on the site; 0 until measured
 }
 
 // prepareProcesses names the nodes, and starts the separate servers if there are any.
@@ -60,7 +61,11 @@ func (in *installation) open() error {
 		return inOrder(func() error { return in.operate("apply", in.definitions(historyAudiences)) }, in.awaitBalance)
 	}
 	in.members = map[membership.AudienceKey]int{promotion: visitors}
-	apply := func() error { return in.operate("apply", in.definitions(shopAudiences)) }
+	audiences := shopAudiences
+	if in.measuresExits() {
+		audiences += exitAudiences
+	}
+	apply := func() error { return in.operate("apply", in.definitions(audiences)) }
 	return inOrder(apply, in.awaitBalance, in.traffic.showCoupon, in.until(in.hasMembers), in.warmUp)
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,10 +49,12 @@ type operation struct {
 
 func (in *installation) operations() []operation {
 	customers := func() (probe, bool) { return in.traffic.nextCustomer(in.Customers) }
-	return []operation{
+	always := []operation{
 		{name: "idle", title: "Only the visitors on the site", run: in.idle(idleTime)},
 		{name: "load", title: "Loading the customers", run: in.load},
 		{name: "restart", title: "Restart", run: in.restart},
+	}
+	return slices.Concat(always, in.exitOperations(), []operation{
 		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
 		{name: "returning-10", title: "Returning customers, 10/s", option: RowReturning, run: in.arrivals(slowArrivals, customers)},
 		{name: "returning-100", title: "Returning customers, 100/s", option: RowReturning, run: in.saved(in.arrivals(fastArrivals, customers))},
@@ -63,7 +66,7 @@ func (in *installation) operations() []operation {
 			return in.sending(fastArrivals, customers, &row.First, func() error { return timed(row, in.restartEach) })
 		})},
 		{name: RowVisits, title: "Visits of six events, with saves", option: RowVisits, run: in.visits, around: in.withAllAudiences},
-	}
+	})
 }
 
 // inOrder runs steps until one fails.
@@ -151,6 +154,9 @@ func (in *installation) warmUp() error { return in.idle(idleTime)(new(Row)) }
 // load ends by stopping the nodes, which makes them save every customer within this row.
 func (in *installation) load(row *Row) error {
 	in.members[proPlan] = in.customersWith(0, workload.ProEvery)
+	if in.measuresExits() {
+		in.members[account] = in.Customers
+	}
 	if err := in.withVisitors(row, func() error { return timed(row, in.publishCustomers, in.until(in.hasMembers)) }); err != nil {
 		return err
 	}
@@ -158,6 +164,13 @@ func (in *installation) load(row *Row) error {
 }
 
 func (in *installation) publishCustomers() error {
+	return in.publishTraits(in.Customers, func(i int) (usher.UserKey, []byte) {
+		return usher.UserKey(workload.CustomerID(i)), workload.CustomerTraits(i)
+	})
+}
+
+// publishTraits sends n trait updates.
+func (in *installation) publishTraits(n int, update func(i int) (usher.UserKey, []byte)) error {
 	nc, err := in.connect("producer", 1)
 	if err != nil {
 		return err
@@ -167,8 +180,9 @@ func (in *installation) publishCustomers() error {
 		return err
 	}
 	defer client.Close()
-	for i := range in.Customers {
-		if err := client.UpdateTraitsRawAsync(in.ctx, usher.UserKey(workload.CustomerID(i)), workload.CustomerTraits(i)); err != nil {
+	for i := range n {
+		key, body := update(i)
+		if err := client.UpdateTraitsRawAsync(in.ctx, key, body); err != nil {
 			return err
 		}
 	}
@@ -183,7 +197,8 @@ func (in *installation) restart(row *Row) error {
 	}
 	return in.settled(func(row *Row) error {
 		err := in.await(in.hasMembers)
-		row.Seconds = time.Since(began).Seconds()
+		in.restartTime = time.Since(began)
+		row.Seconds = in.restartTime.Seconds()
 		if err != nil {
 			return err
 		}
@@ -267,6 +282,9 @@ func (in *installation) erase(row *Row) error {
 		return err
 	}
 	in.members[proPlan]--
+	if in.measuresExits() {
+		in.members[account]--
+	}
 	err := timed(row, func() error { return in.operate("forget", key) }, in.compactNow, in.until(in.hasCompacted))
 	if err != nil {
 		return err

@@ -86,6 +86,7 @@ func ExamineWith(ctx context.Context, cfg Config, observer logsample.Observer) [
 
 // examine runs the checks that need a connection. It stops after a fault that would make the rest fail.
 func (e *examination) examine(ctx context.Context) {
+	e.asNode = natsconf.HasOnlyNodeInbox(e.nc) && e.canCreateConsumers()
 	e.servers()
 	e.patches()
 	e.clocks(ctx)
@@ -143,6 +144,7 @@ type examination struct {
 
 	nc         *nats.Conn
 	js         jetstream.JetStream
+	asNode     bool // the credentials are those of deploy/nats/nodes.conf
 	inst       Installation
 	statistics []serverStatistics // empty without permission to read them
 	network    network

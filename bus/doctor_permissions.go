@@ -20,6 +20,10 @@ const separateAccounts = "only nodes may use Usher's NATS account: give other cl
 
 // sharing finds clients in the nodes' account, which could write to every stream.
 func (e *examination) sharing() {
+	if e.asNode {
+		e.uncheckedAsNode()
+		return
+	}
 	if e.canCreateConsumers() {
 		e.add(Warning, checkPermissions, "consumers", "these credentials can create a push consumer to any subject, and so write to every stream", separateAccounts)
 		return
@@ -30,6 +34,16 @@ func (e *examination) sharing() {
 		return
 	}
 	e.add(Fine, checkPermissions, "accounts", "these credentials are isolated from the nodes' account", "")
+}
+
+// uncheckedAsNode lists the checks that a node's credentials do not permit.
+func (e *examination) uncheckedAsNode() {
+	unchecked := "other clients in the nodes' account; whether messages with an unencoded key are rejected"
+	if len(e.statistics) == 0 {
+		unchecked = "the servers' routes and storage limits; the other servers' versions and clocks; " + unchecked
+	}
+	e.add(Note, checkPermissions, "credentials", "not checked, because these are a node's credentials: "+unchecked,
+		"to check those too, run `usher doctor` with the operator's credentials")
 }
 
 // codeStreamMismatch is JetStream's code for a request that names one stream in its subject and another in

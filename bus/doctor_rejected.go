@@ -54,6 +54,9 @@ func (e *examination) lastRejected(ctx context.Context) string {
 
 // strays checks that a node listens on subjects with an unencoded key. It stores nothing: see probeStream.
 func (e *examination) strays() {
+	if e.asNode { // a node may not publish there
+		return
+	}
 	for _, root := range []string{"events", "traits"} {
 		subj := root + ".usher.probe"
 		m := nats.NewMsg(subj)

@@ -63,6 +63,9 @@ func (e *examination) servers() {
 	e.statistics = e.queryServers(subject.Servers)
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
+		if e.asNode { // the check of permissions says so
+			return
+		}
 		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
 			"with separate NATS servers, import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 		return

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"net/url"
 	"os"
 	"strings"
@@ -75,14 +74,14 @@ func (t *targetFlags) remote(term *terminal) (*admin.Remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := t.tlsConfig()
+	config, err := t.tlsConfig(t.api)
 	if err != nil {
 		return nil, err
 	}
 	if u.Scheme == "http" && config != nil {
 		return nil, usagef("--tls-ca, --tls-cert and --tls-key need an https:// URL in --api")
 	}
-	if address, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !address.IsLoopback() && u.Hostname() != "localhost" {
+	if u.Scheme == "http" && !isLoopbackURL(t.api) {
 		term.say("warning: the API token is sent unencrypted; use an https:// URL")
 	}
 	return admin.NewRemote(t.api, token, config), nil

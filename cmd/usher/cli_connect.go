@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"os"
 	"os/user"
@@ -22,9 +23,11 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/base/keypair"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
@@ -109,7 +112,12 @@ func (a *connFlags) client(more ...usher.Option) (*usher.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := usher.Connect(a.url, append(more, usher.WithNATS(options...))...)
+	more = append(more, usher.WithNATS(options...))
+	c, err := usher.Connect(a.url, more...)
+	if err == nil && natsconf.HasOnlyNodeInbox(c.Conn()) {
+		c.Close()
+		c, err = usher.Connect(a.url, append(more, usher.WithNATS(nodeInbox()))...)
+	}
 	if err != nil {
 		return nil, a.withRemedy(err)
 	}
@@ -133,12 +141,21 @@ func (a *connFlags) dial(more ...nats.Option) (*nats.Conn, error) {
 	}
 	options = append(options, nats.MaxReconnects(-1),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the failed request returns the error too
-	nc, err := nats.Connect(a.url, natslink.Options(append(options, more...)...)...)
+	options = append(options, more...)
+	nc, err := nats.Connect(a.url, natslink.Options(options...)...)
+	if err == nil && natsconf.HasOnlyNodeInbox(nc) {
+		nc.Close()
+		nc, err = nats.Connect(a.url, natslink.Options(append(options, nodeInbox())...)...)
+	}
 	if err != nil {
 		return nil, a.withRemedy(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
 	}
 	return nc, nil
 }
+
+// nodeInbox receives responses where a node does, for a command that has inherited a node's credentials. It is not
+// the first choice, because producers and subscribers may use only the default inbox.
+func nodeInbox() nats.Option { return nats.CustomInboxPrefix(subject.InboxPrefix) }
 
 // validate rejects a malformed --nats and unreadable credentials, which would otherwise fail only after a
 // timeout.
@@ -185,7 +202,7 @@ func (a *connFlags) natsOptions() ([]nats.Option, error) {
 
 // tlsConfig returns nil if no flag asks for TLS. A tls:// URL then still uses TLS, with the system's
 // certificate authorities.
-func (a *connFlags) tlsConfig() (*tls.Config, error) {
+func (a *connFlags) tlsConfig(serverURL string) (*tls.Config, error) {
 	if a.tlsCA == "" && a.tlsCert == "" && a.tlsKey == "" {
 		return nil, nil
 	}
@@ -209,8 +226,31 @@ func (a *connFlags) tlsConfig() (*tls.Config, error) {
 			return nil, usagef("--tls-cert: %w", err)
 		}
 		pair.Present(config)
+		if a.tlsCA == "" && isLoopbackURL(serverURL) {
+			config.RootCAs = systemRootsWith(pair.Current().Leaf)
+		}
 	}
 	return config, nil
+}
+
+// isLoopbackURL reports whether a text is one URL, of this machine.
+func isLoopbackURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+}
+
+// systemRootsWith returns the system's certificate authorities and a certificate whose key the command holds. A
+// command in a node's container inherits USHER_TLS_CERT, which there is the embedded server's own certificate.
+func systemRootsWith(own *x509.Certificate) *x509.CertPool {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	roots.AddCert(own)
+	return roots
 }
 
 // withRemedy adds a remedy to a connection or permission error.
@@ -258,7 +298,7 @@ func (a *connFlags) busConfig() (bus.Config, error) {
 	if err := a.validate(); err != nil {
 		return bus.Config{}, err
 	}
-	tls, err := a.tlsConfig()
+	tls, err := a.tlsConfig(a.url)
 	cfg := bus.Config{URL: a.url, User: a.user, Password: a.password, Token: a.token, Credentials: a.creds, TLS: tls}
 	if err != nil || a.installation == "" {
 		return cfg, err

@@ -63,6 +63,28 @@ func TestTLS(t *testing.T) {
 	}
 }
 
+// In a node's container, a command inherits the variables that give the embedded server its certificate.
+func TestCommandTrustsItsOwnCertificateOnLoopback(t *testing.T) {
+	t.Parallel()
+	cert, key := testcert.New(t)
+	url := serveForTest(t, "--token", "secret", "--tls-cert", cert, "--tls-key", key).url
+	mustRun(t, "status", "--token", "secret", "--tls-cert", cert, "--tls-key", key, "--nats", url)
+
+	otherCert, otherKey := testcert.New(t)
+	for _, flags := range []string{
+		"--tls-cert " + otherCert + " --tls-key " + otherKey,
+		"--tls-cert " + cert + " --tls-key " + key + " --tls-ca " + otherCert,
+	} {
+		wantNamed(t, []nonsense{{"status --token secret --nats " + url + " " + flags, exitFailed, "unknown authority"}})
+	}
+	for _, elsewhere := range []string{"tls://nats.example:4222", "tls://127.0.0.1:4222,tls://nats.example:4222"} {
+		cfg, err := (&connFlags{url: elsewhere, tlsCert: cert, tlsKey: key}).busConfig() // which does not connect
+		if err != nil || cfg.TLS.RootCAs != nil {
+			t.Errorf("%s: got further authorities or the error %v, want only the system's", elsewhere, err)
+		}
+	}
+}
+
 // TestRoles: each built-in NATS user has exactly its own permissions.
 func TestRoles(t *testing.T) {
 	t.Parallel()

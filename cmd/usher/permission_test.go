@@ -6,7 +6,31 @@ import (
 	"time"
 
 	natsserver "github.com/nats-io/nats-server/v2/server"
+
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
+
+// A command in a node's container inherits the node's credentials, which may not use the default inbox.
+func TestCommandsWorkWithANodesCredentials(t *testing.T) {
+	t.Parallel()
+	server := testserver.Start(t, embedded.Config{Token: "operator", ProducerPassword: "p"})
+	node := server.Credentials()
+	asNode := []string{"--nats", server.ClientURL(), "--user", node.User, "--password", node.Password}
+	begin(t, "", nil, append([]string{"serve", "--http="}, asNode...)...).err.await(t, "usher is ready")
+	run := func(args ...string) string {
+		t.Helper()
+		out, said := mustRun(t, append(args, asNode...)...)
+		return out + said
+	}
+
+	run("apply", write(t, "viewers.yaml", viewers(1)))
+	wantParts(t, run("status"), "1 node: ready")
+	wantParts(t, run("publish", "ann", `{"event": "Product Viewed"}`), "stored the event of ann")
+	wantParts(t, run("explain", "viewers", "ann"), "viewers")
+	wantParts(t, run("doctor"), "not checked, because these are a node's credentials", "0 errors, 0 warnings")
+	mustRun(t, "publish", "ben", `{"event": "Product Viewed"}`, "--nats", server.ClientURL(), "--user", "producer", "--password", "p")
+}
 
 // TestAskIsRefused: a query without permission fails at once, and says why.
 func TestAskIsRefused(t *testing.T) {

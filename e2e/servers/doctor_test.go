@@ -318,9 +318,8 @@ func TestDoctorOnSharing(t *testing.T) {
 	}})
 	install(t, c, bus.Installation{Partitions: 16})
 	examine(t, c, "operator").expect(t, bus.Fine, "permissions", "accounts", "isolated")
-	for _, user := range []string{"usher", "script"} {
-		examine(t, c, user).expect(t, bus.Warning, "permissions", "consumers", "write to every stream")
-	}
+	examine(t, c, "usher").expect(t, bus.Note, "permissions", "credentials", "a node's credentials")
+	examine(t, c, "script").expect(t, bus.Warning, "permissions", "consumers", "write to every stream")
 	c.Connect(t, "script")
 	examine(t, c, "operator").expect(t, bus.Warning, "permissions", "accounts", `script ("test as script")`)
 }

@@ -50,6 +50,29 @@ func TestRunAsRootLosesNothing(t *testing.T) {
 	}
 }
 
+// TestRestoreAsRootLetsTheServiceStart restores into the service's folder, and then backs that up, as the test's user.
+func TestRestoreAsRootLetsTheServiceStart(t *testing.T) {
+	t.Parallel()
+	n, dir := serve(t, "--partitions", "1"), t.TempDir()
+	mustRun(t, "publish", "ann", `{"event": "Early"}`, "--nats", n.url)
+	mustRun(t, "backup", filepath.Join(dir, "first.zip"), "--nats", n.url)
+	s := newService(t)
+	mustRun(t, "restore", filepath.Join(dir, "first.zip"), "--data", s.data)
+	mustRun(t, "backup", filepath.Join(dir, "second.zip"), "--stopped", s.data)
+	if got := mustRun(t, "timeline", "ann", "--nats", s.serve(t).AwaitReady(t).NATS); !strings.Contains(got, "Early") {
+		t.Errorf("got the timeline %q, want the event Early", got)
+	}
+}
+
+func TestAnEmptyFolderThatIsDeniedNamesItsOwner(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	testutil.Must(t, os.Chown(s.data, os.Geteuid(), os.Getegid()))
+	testutil.Must(t, os.Chmod(s.data, 0o555))
+	p := s.serve(t)
+	p.Await(t, p.Err, "/data: permission denied: it belongs to the user .*, and this process runs as .*: run `ch")
+}
+
 // service is a data directory, and a binary that its user may run.
 type service struct{ binary, data string }
 

@@ -28,8 +28,11 @@ func Check(dir, lockFile string) error {
 		return fmt.Errorf("open %s: %w; give this user access to all of %s", denied, fs.ErrPermission, dir)
 	}
 	remedy := fmt.Sprintf("run `chown -R %s %s` as root", self, dir)
-	if owner == self {
+	switch {
+	case owner == self:
 		remedy = fmt.Sprintf("run `chmod -R u+rwX %s`", dir)
+	case os.Geteuid() == 0: // without root's capabilities, as in a container
+		remedy = "run this command as " + owner
 	}
 	return fmt.Errorf("open %s: %w: it belongs to the user %s, and this process runs as %s; nothing was changed: %s",
 		denied, fs.ErrPermission, owner, self, remedy)
@@ -38,6 +41,9 @@ func Check(dir, lockFile string) error {
 // firstDenied returns the path of the first file or directory that is denied, or "".
 func firstDenied(dir, lockFile string) (denied string) {
 	if _, err := os.ReadDir(dir); errors.Is(err, fs.ErrPermission) {
+		return dir
+	}
+	if _, err := os.Lstat(filepath.Join(dir, lockFile)); err != nil && deniesCreation(dir) {
 		return dir
 	}
 	visit := func(name string, entry fs.DirEntry, err error) error {

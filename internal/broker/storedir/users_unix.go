@@ -3,6 +3,8 @@
 package storedir
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"os/user"
 	"strconv"
@@ -25,4 +27,10 @@ func userName(uid int) string {
 		return u.Username
 	}
 	return id
+}
+
+// deniesCreation reports whether this process may not create a file in a directory.
+func deniesCreation(dir string) bool {
+	const write = 2 // W_OK
+	return errors.Is(syscall.Access(dir, write), fs.ErrPermission)
 }

@@ -1,4 +1,5 @@
-// Package datadir works on the data directory of an embedded server while no node runs.
+// Package datadir works on the data directory of an embedded server while no node runs. If root does that in
+// another user's directory, the files that it creates there get that owner, so that the node can open them.
 package datadir
 
 import (
@@ -20,11 +21,13 @@ var ErrNotEmpty = errors.New("not empty")
 
 // Read runs an embedded server on the directory, without a listener, until do returns.
 func Read(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) error) error {
-	server, err := embedded.Start(embedded.Config{Data: dir, Partitions: 1, Logger: log}) // nothing is published to a user's subject
-	if err != nil {
-		return err
-	}
-	return errors.Join(connect(ctx, server, log, do), server.Shutdown())
+	return keepingOwner(dir, func() error {
+		server, err := embedded.Start(embedded.Config{Data: dir, Partitions: 1, Logger: log}) // nothing is published to a user's subject
+		if err != nil {
+			return err
+		}
+		return errors.Join(connect(ctx, server, log, do), server.Shutdown())
+	})
 }
 
 // Use is [Read] for a function that may erase users, so it removes the local copy first.
@@ -50,14 +53,16 @@ func Restore(ctx context.Context, dir string, partitions int, log *slog.Logger, 
 	if err := os.RemoveAll(filepath.Join(dir, FailedRestoreFile)); err != nil {
 		return err
 	}
-	server, err := embedded.Start(embedded.Config{Data: dir, Partitions: partitions, Logger: log})
-	if err != nil {
-		return err
-	}
-	if err := connect(ctx, server, log, restore); err != nil {
-		return errors.Join(err, server.Shutdown(), discardRestore(dir))
-	}
-	return server.Shutdown()
+	return keepingOwner(dir, func() error {
+		server, err := embedded.Start(embedded.Config{Data: dir, Partitions: partitions, Logger: log})
+		if err != nil {
+			return err
+		}
+		if err := connect(ctx, server, log, restore); err != nil {
+			return errors.Join(err, server.Shutdown(), discardRestore(dir))
+		}
+		return server.Shutdown()
+	})
 }
 
 func connect(ctx context.Context, server *embedded.Server, log *slog.Logger, do func(*bus.Conn) error) error {

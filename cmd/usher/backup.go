@@ -19,6 +19,9 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
 
+// standardStream, in place of a backup's file, means standard output or input.
+const standardStream = "-"
+
 func newBackup(term *terminal) *cobra.Command {
 	var flags connFlags
 	var stopped string
@@ -33,15 +36,27 @@ The backup is crash-consistent as of the moment the logs are read. FILE appears
 only when it is complete. It contains personal data, including that of users
 who are erased later, so only its owner can read it.
 
+With - as FILE, the backup goes to standard output, as from a container. Check
+the exit code: the output of a failed backup cannot be restored.
+
 On external NATS servers, an operator's credentials are enough.
 
 --stopped reads the data directory of a stopped 'usher serve' instead, as when
 you move to a cluster (docs/scale.md).`,
 		Example: `  usher backup usher-monday.zip
-  usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip`,
+  usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip
+  kubectl exec usher-0 -- usher backup - > usher-monday.zip`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
+			if args[0] == standardStream {
+				if term.outTerminal {
+					return usagef("standard output is a terminal: redirect it to a file, and use docker or kubectl without -t (docker compose with -T)")
+				}
+				var stop func()
+				ctx, stop = untilHangUp(ctx)
+				defer stop()
+			}
 			write := func(conn *bus.Conn) error { return writeBackup(ctx, term, conn, args[0], stopped != "") }
 			if stopped == "" {
 				return flags.withBus(ctx, write)
@@ -82,17 +97,10 @@ func (a *connFlags) withDirectory(ctx context.Context, term *terminal, open dire
 }
 
 func writeBackup(ctx context.Context, term *terminal, conn *bus.Conn, path string, stopped bool) error {
-	_, err := os.Stat(path)
-	if err == nil {
-		return &remedyError{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
 	begun := time.Now()
-	m, err := backupfile.Write(ctx, conn, path, stopped, newBackupProgress(term))
+	m, err := copyInstallation(ctx, term, conn, path, stopped)
 	if bus.Passes(err) {
-		return &remedyError{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
+		return &remedyError{err, "the servers did not respond in time, perhaps during a failover: try again (no backup was made)"}
 	}
 	if err != nil {
 		return err
@@ -101,11 +109,32 @@ func writeBackup(ctx context.Context, term *terminal, conn *bus.Conn, path strin
 	for i := range m.Streams {
 		size += m.Streams[i].Bytes
 	}
-	term.print("%s: %s in %d streams, %.1f MB, in %v", path, count(m.Messages(), "message"), len(m.Streams), float64(size)/1e6, time.Since(begun).Round(time.Millisecond))
+	summary := fmt.Sprintf("%s in %d streams, %.1f MB, in %v",
+		count(m.Messages(), "message"), len(m.Streams), float64(size)/1e6, time.Since(begun).Round(time.Millisecond))
+	if path == standardStream {
+		term.say("backed up %s", summary)
+	} else {
+		term.print("%s: %s", path, summary)
+	}
 	if err := conn.CheckServerVersion(); err != nil {
 		term.say("warning: these servers cannot restore this backup: %v", err)
 	}
 	return nil
+}
+
+// copyInstallation writes the backup to a new file, or to standard output.
+func copyInstallation(ctx context.Context, term *terminal, conn *bus.Conn, path string, stopped bool) (*backup.Manifest, error) {
+	if path == standardStream {
+		return backupfile.WriteTo(ctx, conn, term.out, stopped, newBackupProgress(term))
+	}
+	_, err := os.Stat(path)
+	if err == nil {
+		return nil, &remedyError{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return backupfile.Write(ctx, conn, path, stopped, newBackupProgress(term))
 }
 
 // newBackupProgress returns a callback that announces each phase and reports progress periodically.

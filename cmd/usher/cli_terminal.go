@@ -126,6 +126,12 @@ func (c *terminal) interactive() bool {
 	return c.outTerminal && c.errTerminal && (!isFile || isatty.IsTerminal(file.Fd()))
 }
 
+// inTerminal reports whether standard input is a terminal.
+func (c *terminal) inTerminal() bool {
+	file, isFile := c.in.(*os.File)
+	return isFile && isatty.IsTerminal(file.Fd())
+}
+
 // Events hold untrusted text, and a terminal obeys control characters: they could recolour it, rename its
 // window, hide a line or forge one. So all output goes through visible or oneLine.
 

@@ -39,7 +39,8 @@ func newRestore(term *terminal) *cobra.Command {
 		Short: "Restore an installation from a backup",
 		Long: `Restore a FILE written by 'usher backup', either into a new directory for
 'usher serve --data' or onto external NATS servers (2.15 or later, with the
-nodes' credentials). Start the nodes afterwards.
+nodes' credentials). Start the nodes afterwards. With - as FILE, the backup is
+read from standard input into a temporary file, and checked before any change.
 
 Everything stored after the backup is lost, and credentials revoked or accounts
 removed since then work again. Producers can resend events: those already in the
@@ -59,7 +60,8 @@ or is interrupted.
 Users erased since the backup are erased again if they are on the erasure list
 of the installation that --replace overwrites, or in the file of --erasures.`,
 		Example: `  usher restore usher-monday.zip --data ./usher-data
-  usher restore usher-monday.zip --nats nats://n1:4222 --user usher --password "$PASSWORD"`,
+  usher restore usher-monday.zip --nats nats://n1:4222 --user usher --password "$PASSWORD"
+  docker run --rm -i -v usher-data:/data usher restore - --data /data < usher-monday.zip`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.copied {
@@ -86,7 +88,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 	f.BoolVar(&flags.replace, "replace", false, "with --nats: replace the existing installation and all of its data")
 	f.BoolVar(&flags.copied, "copied", false, "the argument is a copy of a data directory: pause its destinations, in place")
 	f.BoolVar(&flags.moved, "moved", false, "FILE is from 'usher backup --stopped', and that node never runs again: pause nothing")
-	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup")
+	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup, or for - in the working directory")
 	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
 	f.StringVar(&flags.erasures, "erasures", "", "`FILE` from 'usher erasures export': erase its users again")
 	markAlternatives(f, []string{"nats", "replace", "save"}, []string{"data"})
@@ -95,21 +97,21 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 }
 
 func restore(ctx context.Context, term *terminal, flags restoreFlags, path string) error {
-	file, err := backup.Open(path)
-	if err != nil {
-		return remedies{
-			{backup.ErrNoBackup, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"},
-			{backup.ErrDamaged, "nothing was changed; use another copy or another backup"},
-		}.addTo(err)
+	var err error
+	if flags.replace && flags.save == "" {
+		if flags.save, err = safetyPath(path); err != nil {
+			return err
+		}
 	}
-	defer func() { _ = file.Close() }() // read only
+	file, release, err := openBackup(ctx, term, path)
+	if err != nil {
+		return err
+	}
+	defer release()
 	file.Moved = flags.moved
 	erasures, err := erasureOptions(term, flags.erasures, file)
 	if err != nil {
 		return err
-	}
-	if flags.replace && flags.save == "" {
-		flags.save = backupfile.SafetyPath(path)
 	}
 	begun := time.Now()
 	load := func(conn *bus.Conn) error { return restoreOn(ctx, term, conn, file, flags, erasures) }
@@ -137,6 +139,49 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 		term.say("warning: this file is the safety copy of an incomplete installation; `usher serve` names the missing streams")
 	}
 	return nil
+}
+
+// safetyPath returns the default of --save.
+func safetyPath(backupPath string) (string, error) {
+	if backupPath != standardStream {
+		return backupfile.SafetyPath(backupPath), nil
+	}
+	path, err := backupfile.SafetyPathIn(".")
+	if err != nil { // a container's temporary directory is no alternative, because it ends with the container
+		return "", usagef("the working directory cannot hold the safety copy: pass --save FILE, in a container on a volume (%w)", err)
+	}
+	return path, nil
+}
+
+// openBackup opens and verifies a file, or standard input. The caller must call release.
+func openBackup(ctx context.Context, term *terminal, path string) (file *backup.File, release func(), err error) {
+	if path == standardStream {
+		return receiveBackup(ctx, term)
+	}
+	if file, err = backup.Open(path); err != nil {
+		return nil, nil, remedies{
+			{backup.ErrNoBackup, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"},
+			{backup.ErrDamaged, "nothing was changed; use another copy or another backup"},
+		}.addTo(err)
+	}
+	return file, func() { _ = file.Close() }, nil // read only
+}
+
+func receiveBackup(ctx context.Context, term *terminal) (file *backup.File, release func(), err error) {
+	if term.inTerminal() {
+		return nil, nil, usagef("standard input is a terminal: redirect a backup to it, and use docker or kubectl with -i and without -t")
+	}
+	ctx, stop := untilHangUp(ctx)
+	defer stop()
+	file, release, err = backupfile.Receive(ctx, term.in, os.TempDir())
+	if err != nil {
+		return nil, nil, remedies{
+			{backup.ErrNoBackup, "nothing was changed; send the whole output of `usher backup`, with docker or kubectl through -i and without -t"},
+			{backup.ErrDamaged, "nothing was changed; use another copy or another backup"},
+			{backupfile.ErrNoRoom, "nothing was changed; set TMPDIR to a writable directory with room for the whole backup"},
+		}.addTo(fmt.Errorf("standard input: %w", err))
+	}
+	return file, release, nil
 }
 
 // awaitServers connects as a node does: it retries while no server is reachable or the cluster has no leader.

@@ -4,6 +4,7 @@ package backupfile
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -20,11 +21,7 @@ func Write(ctx context.Context, conn *bus.Conn, path string, stopped bool, progr
 	if err != nil {
 		return nil, err
 	}
-	write := backup.Write
-	if stopped {
-		write = backup.WriteStopped
-	}
-	m, err := write(ctx, conn, file, progress)
+	m, err := WriteTo(ctx, conn, file, stopped, progress)
 	if err == nil {
 		err = file.Sync()
 	}
@@ -37,12 +34,33 @@ func Write(ctx context.Context, conn *bus.Conn, path string, stopped bool, progr
 	return m, nil
 }
 
+// WriteTo is [Write] for a stream. A restore refuses what a failure leaves there.
+func WriteTo(ctx context.Context, conn *bus.Conn, to io.Writer, stopped bool, progress func(backup.Progress)) (*backup.Manifest, error) {
+	if stopped {
+		return backup.WriteStopped(ctx, conn, to, progress)
+	}
+	return backup.Write(ctx, conn, to, progress)
+}
+
 // SafetyPath returns a new name for the safety copy of a restore: next to the backup, or in
 // the temporary directory if the backup is on read-only storage.
 func SafetyPath(backupPath string) string {
-	dir := filepath.Dir(backupPath)
-	if probe, err := os.CreateTemp(dir, ".usher-"); err != nil || errors.Join(probe.Close(), os.Remove(probe.Name())) != nil {
-		dir = os.TempDir()
+	path, err := SafetyPathIn(filepath.Dir(backupPath))
+	if err != nil {
+		return filepath.Join(os.TempDir(), safetyName())
 	}
-	return filepath.Join(dir, "usher-before-restore-"+time.Now().UTC().Format("20060102-150405.000")+".zip")
+	return path
+}
+
+// SafetyPathIn returns a new name for the safety copy in a directory, or an error unless that is writable.
+func SafetyPathIn(dir string) (string, error) {
+	probe, err := os.CreateTemp(dir, ".usher-")
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, safetyName()), errors.Join(probe.Close(), os.Remove(probe.Name()))
+}
+
+func safetyName() string {
+	return "usher-before-restore-" + time.Now().UTC().Format("20060102-150405.000") + ".zip"
 }

@@ -1,0 +1,71 @@
+package backupfile_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/ops/backupfile"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
+)
+
+func TestReceiveAcceptsOnlyAWholeBackup(t *testing.T) {
+	t.Parallel()
+	conn := testserver.Start(t, embedded.Config{Partitions: 1}).Connect()
+	_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
+	testutil.Must(t, err)
+	var stream bytes.Buffer
+	written, err := backupfile.WriteTo(t.Context(), conn, &stream, false, func(backup.Progress) {})
+	testutil.Must(t, err)
+	whole, dir := stream.Bytes(), t.TempDir()
+
+	for missing := 1; missing <= len(whole); missing += 1 + missing/4 {
+		_, _, err := backupfile.Receive(t.Context(), bytes.NewReader(whole[:len(whole)-missing]), dir)
+		if !errors.Is(err, backup.ErrNoBackup) {
+			t.Errorf("without the last %d bytes: got %v, want %v", missing, err, backup.ErrNoBackup)
+		}
+	}
+	file, release, err := backupfile.Receive(t.Context(), &stream, dir)
+	testutil.Must(t, err)
+	if got, want := len(file.Manifest.Streams), len(written.Streams); got != want {
+		t.Errorf("got %d streams, want %d", got, want)
+	}
+	release()
+	wantEmpty(t, dir)
+}
+
+func TestReceiveEndsWhileTheStreamIsSilent(t *testing.T) {
+	t.Parallel()
+	silent, sender := io.Pipe()
+	defer sender.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	dir := t.TempDir()
+	if _, _, err := backupfile.Receive(ctx, silent, dir); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want %v", err, context.Canceled)
+	}
+	wantEmpty(t, dir)
+}
+
+func TestReceiveNamesAnUnusableDirectory(t *testing.T) {
+	t.Parallel()
+	_, _, err := backupfile.Receive(t.Context(), new(bytes.Buffer), filepath.Join(t.TempDir(), "missing"))
+	if !errors.Is(err, backupfile.ErrNoRoom) {
+		t.Errorf("got %v, want %v", err, backupfile.ErrNoRoom)
+	}
+}
+
+func wantEmpty(t *testing.T, dir string) {
+	t.Helper()
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("got the files %v, %v; want none", left, err)
+	}
+}

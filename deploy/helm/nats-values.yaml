@@ -49,12 +49,30 @@ container:
     resources:
       requests: {cpu: "2", memory: 4Gi}
       limits: {memory: 4Gi}
+    securityContext: &restricted
+      allowPrivilegeEscalation: false
+      capabilities: {drop: [ALL]}
   patch:
     - op: add
       path: /volumeMounts/-
       value: {name: usher, mountPath: /etc/usher-nats}
 
+reloader:
+  merge:
+    securityContext: *restricted
+
+# With the containers' settings, these meet the restricted Pod Security level. The reloader
+# signals the server, so both have one user.
 podTemplate:
+  merge:
+    spec:
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
   topologySpreadConstraints:
     kubernetes.io/hostname: {maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
   patch:
@@ -63,6 +81,11 @@ podTemplate:
       value:
         name: usher
         configMap: {name: usher-nats}
+
+# The exporter is off unless you enable it.
+promExporter:
+  merge:
+    securityContext: *restricted
 
 natsBox:
   enabled: false

@@ -9,12 +9,15 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
@@ -171,6 +174,7 @@ func TestKubernetes(t *testing.T) {
 		t.Run("upgrade from "+first, func(t *testing.T) { checkUpgrade(k.namespace(t, first), first) })
 	}
 	t.Run("reinstall", func(t *testing.T) { checkReinstall(k.namespace(t, "reinstall")) })
+	t.Run("nats", func(t *testing.T) { checkNATSAdmission(k.namespace(t, "nats")) })
 	t.Run("apply", func(t *testing.T) { checkApply(k.namespace(t, "apply")) })
 }
 
@@ -202,6 +206,30 @@ func checkReinstall(n namespace) {
 	_, remedy, _ := strings.Cut(refusal, "first run: ")
 	n.run(remedy)
 	n.run("helm upgrade usher ./current --set partitions=8")
+}
+
+// checkNATSAdmission creates a pod with the containers of the official NATS chart, which is not installed here. As
+// that chart does, it merges each section's `merge` into its object.
+func checkNATSAdmission(n namespace) {
+	var values map[string]any
+	testutil.Must(n.t, yaml.Unmarshal(must(os.ReadFile("../../deploy/helm/nats-values.yaml")), &values))
+	merged := func(section string) map[string]any {
+		settings, _ := values[section].(map[string]any)
+		merge, _ := settings["merge"].(map[string]any)
+		return merge
+	}
+	var containers []any
+	for name, section := range map[string]string{"nats": "container", "reloader": "reloader", "prom-exporter": "promExporter"} {
+		container := map[string]any{"name": name, "image": name}
+		maps.Copy(container, merged(section))
+		containers = append(containers, container)
+	}
+	spec := map[string]any{"containers": containers, "shareProcessNamespace": true}
+	podSettings, _ := merged("podTemplate")["spec"].(map[string]any)
+	maps.Copy(spec, podSettings)
+	pod := map[string]any{"apiVersion": "v1", "kind": "Pod", "metadata": map[string]any{"name": "nats-0"}, "spec": spec}
+	n.write(n.t, "nats-0.yaml", string(must(yaml.Marshal(pod))))
+	n.run("kubectl create -f nats-0.yaml")
 }
 
 // checkApply renders the chart without the cluster, so only the API server can refuse.

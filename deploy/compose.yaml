@@ -1,26 +1,36 @@
 # One Usher node with its own NATS server inside. The folder deploy/tls must
-# hold server.pem and server-key.pem, readable by user 65532; for a trial:
+# hold server.pem and server-key.pem, readable by user 65532. Commands in the
+# container trust that certificate if it names 127.0.0.1. For a trial:
 #
 #   mkdir -p deploy/tls
 #   openssl req -x509 -newkey ed25519 -nodes -days 30 -subj /CN=localhost \
 #     -addext subjectAltName=DNS:localhost,IP:127.0.0.1 \
 #     -keyout deploy/tls/server-key.pem -out deploy/tls/server.pem
 #   chmod 644 deploy/tls/server-key.pem
-#   USHER_TOKEN=choose-one docker compose -f deploy/compose.yaml up --build
 #
-# The token grants the operator role. USHER_PRODUCER_PASSWORD and
-# USHER_SUBSCRIBER_PASSWORD enable the users producer and subscriber.
+# Once, write the operator's token and the key of stored secrets to deploy/.env,
+# and keep a copy. Then start the node, and create the console's administrator:
 #
-# NATS is then on 127.0.0.1:4222, the console and the HTTP API on 127.0.0.1:8081,
-# and the gateway on 127.0.0.1:8080 of this machine:
+#   touch deploy/.env && chmod 600 deploy/.env
+#   echo "USHER_TOKEN=$(openssl rand -hex 24)" >> deploy/.env
+#   echo "USHER_SINGLE_SECRETS_KEY=$(openssl rand -hex 32)" >> deploy/.env
+#   docker compose -f deploy/compose.yaml up --build --wait
+#   docker compose -f deploy/compose.yaml exec usher usher accounts create ada --admin
 #
-#   usher watch --nats tls://127.0.0.1:4222 --tls-ca deploy/tls/server.pem --token choose-one
+# Sign in at http://127.0.0.1:8081 with the password that it prints. The gateway
+# is on 127.0.0.1:8080 of this machine, and NATS on 127.0.0.1:4222:
+#
+#   export "$(grep ^USHER_TOKEN= deploy/.env)"
+#   usher status --nats tls://127.0.0.1:4222 --tls-ca deploy/tls/server.pem
+#
+# USHER_PRODUCER_PASSWORD and USHER_SUBSCRIBER_PASSWORD enable the users producer
+# and subscriber.
 #
 # With --profile observe, before `up`, come Prometheus on 127.0.0.1:9090 with the
 # alert rules, and Grafana on 127.0.0.1:3000 with the dashboard.
 #
 # The profile cluster is a separate installation: three NATS servers, two nodes and
-# a gateway. README.md has its commands.
+# a gateway. README.md has its commands, and those of a backup and a restore.
 
 name: usher
 
@@ -78,6 +88,8 @@ x-node: &node
     n1: {condition: service_healthy}
     n2: {condition: service_healthy}
     n3: {condition: service_healthy}
+  # A node uses four fifths of its limit.
+  mem_limit: ${USHER_NODE_MEMORY:-2g}
   environment:
     USHER_NATS: &servers nats://n1:4222,nats://n2:4222,nats://n3:4222
     USHER_USER: usher
@@ -92,8 +104,12 @@ x-node: &node
 services:
   usher:
     <<: *usher
+    # Unlike the image's command, this one has no --open, so it refuses to start without a token.
+    command: [serve, --data=/data, "--listen=0.0.0.0:4222", "--http=0.0.0.0:8081", --log-format=json]
     environment:
-      USHER_TOKEN: ${USHER_TOKEN:?set it to a secret of your choice}
+      USHER_TOKEN: ${USHER_TOKEN:-}
+      # If it is empty, the first stored secret creates /data/secrets.key, which a backup lacks.
+      USHER_SECRETS_KEY: ${USHER_SINGLE_SECRETS_KEY:-}
       USHER_PRODUCER_PASSWORD: ${USHER_PRODUCER_PASSWORD:-}
       USHER_SUBSCRIBER_PASSWORD: ${USHER_SUBSCRIBER_PASSWORD:-}
       USHER_TLS_CERT: /etc/usher/tls/server.pem
@@ -147,6 +163,13 @@ services:
     volumes: ["node2:/data"]
     ports: ["127.0.0.1:8092:8081"]
 
+  # Further nodes, for --scale. They publish no port, and generate their names. They keep no local
+  # copy of the snapshots, because a removed container would leave it behind, beyond erasure's reach.
+  node:
+    <<: *node
+    command: [serve]
+    deploy: {replicas: 0}
+
   gateway:
     <<: *usher
     profiles: [cluster]
@@ -197,6 +220,7 @@ services:
 
 volumes:
   data:
+    name: ${USHER_DATA_VOLUME:-${COMPOSE_PROJECT_NAME}_data}
   n1:
   n2:
   n3:

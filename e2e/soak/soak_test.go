@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -141,6 +142,7 @@ func (s *soak) disturbedDays() {
 	s.liveDay(func() {
 		s.stop(s.node, syscall.SIGKILL)
 		s.serve("data")
+		s.awaitGapRecorded()
 	})
 	var second *program.Program
 	s.liveDay(func() {
@@ -160,6 +162,21 @@ func (s *soak) disturbedDays() {
 	})
 	s.stop(second, syscall.SIGTERM)
 	s.settle()
+}
+
+// awaitGapRecorded waits until a restarted node has renewed the record of gaps. Before that, it cannot tell a skip
+// from an outage, after which triggers wait for five minutes.
+func (s *soak) awaitGapRecorded() {
+	restarted := s.now()
+	stream, err := s.js.Stream(s.t.Context(), "KV_"+subject.BucketPartitions)
+	testutil.Must(s.t, err)
+	testutil.Eventually(s.t, func() error {
+		m, err := stream.GetLastMsgForSubject(s.t.Context(), "$KV.*.intake")
+		if err == nil && m.Time.Before(restarted) {
+			return fmt.Errorf("the last renewal: got %v, want one after %v", m.Time, restarted)
+		}
+		return err
+	})
 }
 
 // settle waits until the messages, the mirror and the members are as the model predicts, and nothing is pending.

@@ -42,9 +42,9 @@ export PLATFORMS_LAB ?= $(CURDIR)/bin/_platforms
 # The settings of a release. Every package is compiled again for them.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
 # The race detector needs cgo.
-race race-engine race-all race-build $(if $(RACE),sim): export CGO_ENABLED := 1
+race race-engine race-all race-build race-all-build $(if $(RACE),sim): export CGO_ENABLED := 1
 # Otherwise each test binary sleeps for a second before it exits.
-race race-engine: export GORACE := atexit_sleep_ms=0
+race race-engine race-all: export GORACE := atexit_sleep_ms=0
 
 WEB := internal/server/web
 TEST := .ci/go-test
@@ -72,8 +72,8 @@ IMPURE = $(filter-out %/rules %/audience %/membership %/session %/partition %/dr
 # The packages whose own code or tests start goroutines or synchronize with them.
 CONCURRENT = $(shell $(GO) list -f '{{.ImportPath}} {{.Dir}}' $(IMPURE) | while read -r package dir; do \
 	if grep -qE '^\s+go |\.Go\b|AfterFunc|<-|"sync["/]' "$$dir"/*.go; then echo "$$package"; fi; done)
-# Those of them that events and messages pass. They need about half of the program's libraries.
-ENGINE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '/usher/(actors|bus|cluster|internal/(base|broker|celfunc|destination|server/feed|tracker|wire))(/|$$)')
+# Those of them that events and messages pass. Without SLOW_FOLDERS, they need none of the sources' large drivers.
+ENGINE = $(shell printf '%s\n' $(filter-out $(UNIT_REST),$(CONCURRENT)) | grep -E '/usher/(actors|bus|cluster|internal/(base|broker|celfunc|destination|server/feed|tracker|wire))(/|$$)')
 BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
 
 # The tests of the packages e2e and e2e/sim that only `make test` runs.
@@ -131,10 +131,16 @@ test-all: test test-rest ## test and test-rest
 test-rest: ## the other unit tests and simulations, linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
 
+# The idle lane has the work without timeouts. It gets the CPU time that release-stages leaves.
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, Firefox, WebKit, MySQL, growth, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes \
-		other-browsers mysql growth soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | idle: race-all-build sim properties'
+
+# The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
+.PHONY: release-stages
+release-stages:
+	@$(LANES) 'network pipeline | alerts-live mysql kubernetes other-browsers growth' \
+		'soak bench-once | compat containers' race-all
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -236,7 +242,7 @@ unit-build:
 .PHONY: sim-rest
 sim-rest: ## all simulations and differential tests, the property tests and the auditor's tests
 	$(TEST) ./e2e/audit
-	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 2h -links=$(SEEDS)
+	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 2h
 
 .PHONY: sim-mutants
 sim-mutants: ## that the simulation detects each broken protocol rule
@@ -381,6 +387,10 @@ properties: ## property tests of the evaluator, and that the simulation detects 
 .PHONY: race-all
 race-all: ## the race detector on every test outside e2e and the pure packages
 	@$(TEST) $(IMPURE) -- -race -p 2 -parallel 4 -timeout 1h
+
+.PHONY: race-all-build
+race-all-build:
+	@$(GO) list -race -export -deps -test $(IMPURE) >/dev/null
 
 .PHONY: differential twin
 twin: differential

@@ -14,6 +14,11 @@ apt = @if ! { $(1); } >/dev/null 2>&1; then \
 .PHONY: install
 install: $(INSTALLED) bin/actionlint bin/helm bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
 
+# Concurrent steps cannot install for themselves, because only one apt-get may run.
+.PHONY: release-install
+release-install: $(addprefix bin/installed/,chromium network python node other-browsers) bin/prometheus bin/prometheus-node-exporter \
+	bin/kubernetes bin/mysql $(PLATFORMS_LAB)/ready
+
 .PHONY: tools
 tools: $(GOLANGCI) ## install the linter into bin
 

@@ -133,7 +133,7 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 
 # The idle lane has the work without timeouts. It gets the CPU time that release-stages leaves.
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, the soak test
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, systemd, Wine, MySQL, growth, the soak test
 	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | idle: race-all-build sim properties'
 
 # The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
@@ -157,6 +157,14 @@ other-browsers: bin/installed/other-browsers ## the shop's banner, its failover 
 .PHONY: containers
 containers: $(PLATFORMS_LAB)/ready ## the manual's Docker and Compose commands, in a throwaway host; needs root
 	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^Test(Box|Containers)'
+
+.PHONY: systemd
+systemd: $(PLATFORMS_LAB)/ready ## the manual's commands under systemd, for one node and for three hosts; needs root and the git history
+	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^TestSystemd'
+
+.PHONY: windows
+windows: $(PLATFORMS_LAB)/ready ## the quick start, restarts, a backup and a restore with usher.exe, under Wine; needs root
+	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^TestWindows'
 
 .PHONY: mysql
 mysql: bin/mysql ## a sync from a real MySQL server, with and without TLS

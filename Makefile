@@ -155,8 +155,8 @@ other-browsers: bin/installed/other-browsers ## the shop's banner, its failover 
 	$(TEST) ./e2e/browsers -- -tags browsers -v
 
 .PHONY: containers
-containers: $(PLATFORMS_LAB)/ready ## the manual's Docker and Compose commands, in a throwaway host; needs root
-	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^Test(Box|Containers)'
+containers: $(if $(PLATFORMS_DOCKER),,$(PLATFORMS_LAB)/ready) ## the manual's Docker and Compose commands; needs root, or an engine: PLATFORMS_DOCKER=unix:///var/run/docker.sock
+	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^Test(Containers$(if $(PLATFORMS_DOCKER),,|Box))'
 
 .PHONY: systemd
 systemd: $(PLATFORMS_LAB)/ready ## the manual's commands under systemd, for one node and for three hosts; needs root and the git history

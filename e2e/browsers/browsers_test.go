@@ -52,7 +52,7 @@ func launchCampaign(p page) {
 	p.click(link("Launch a campaign"))
 	p.click(field("Start from") + `//option[@value="unpaid-cart"]`)
 	p.fill(field("Name"), "Come back")
-	p.click(button("Launch"))
+	p.clickUntil(button("Launch"), "Launch anyway")
 	p.click(button("Launch anyway"))
 	p.await(`Unpaid cart Running`)
 }

@@ -4,6 +4,7 @@ package browsers
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -76,9 +77,11 @@ func (p page) await(pattern string) (found []string) {
 	return found
 }
 
+func clickCommand() command { return command{name: "ElementClick", path: "click", params: object{}} }
+
 func (p page) click(element string) {
 	p.t.Helper()
-	p.act(element, command{name: "ElementClick", path: "click", params: object{}})
+	p.act(element, clickCommand())
 }
 
 func (p page) fill(element, text string) {
@@ -87,20 +90,36 @@ func (p page) fill(element, text string) {
 	p.act(element, command{name: "ElementSendKeys", path: "value", params: object{"text": text}})
 }
 
+// clickUntil repeats a click until a text appears. WebDriver clicks a position, so it misses an element that moves
+// while the page is still loading its parts.
+func (p page) clickUntil(element, want string) {
+	p.t.Helper()
+	testutil.Eventually(p.t, func() error {
+		got := p.text()
+		if strings.Contains(got, want) {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("got %q, want %s", got, want), p.try(element, clickCommand()))
+	})
+}
+
 // act runs a command on an element.
 func (p page) act(element string, c command) {
 	p.t.Helper()
-	find := command{name: "FindElement", path: "element", params: object{"using": "xpath", "value": element}}
-	testutil.Eventually(p.t, func() error {
-		data, err := p.run(find)
-		if err != nil {
-			return fmt.Errorf("find %s in %q: %w", element, p.text(), err)
-		}
-		var found struct{ Value map[string]string }
-		testutil.Must(p.t, json.Unmarshal(data, &found))
-		id := found.Value[elementKey]
-		c.params["id"] = id
-		_, err = p.run(command{name: c.name, path: "element/" + id + "/" + c.path, params: c.params})
-		return err
-	})
+	testutil.Eventually(p.t, func() error { return p.try(element, c) })
+}
+
+// try is one attempt of act.
+func (p page) try(element string, c command) error {
+	p.t.Helper()
+	data, err := p.run(command{name: "FindElement", path: "element", params: object{"using": "xpath", "value": element}})
+	if err != nil {
+		return fmt.Errorf("find %s in %q: %w", element, p.text(), err)
+	}
+	var found struct{ Value map[string]string }
+	testutil.Must(p.t, json.Unmarshal(data, &found))
+	id := found.Value[elementKey]
+	c.params["id"] = id
+	_, err = p.run(command{name: c.name, path: "element/" + id + "/" + c.path, params: c.params})
+	return err
 }

@@ -81,8 +81,10 @@ SMOKE := '^TestReadme$$'
 SIM_SMOKE := '^TestCases$$'
 # The test that checks the simulation itself, by breaking each rule of the protocol.
 SIM_MUTANTS := '^TestEachRuleMatters$$'
-# Tests that repeat one path for many seeds, routes or roles. Only `make race-all` runs them with the race detector.
-REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal)'
+# The sizes of sim-rest. `make release-check` runs the tests' larger defaults.
+SIM_SIZES := -losses=10 -upgrades=10 -lives=100 -varied=40 -properties=60
+# Tests that repeat one path for many seeds, routes, roles or messages. Only `make race-all` runs them with the race detector.
+REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal|LargeBacklog|NoPatternIsSkipped)'
 # The tests of package e2e/sim that `make sim` leaves to `make properties`.
 PROPERTIES := '^Test(Property|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
 
@@ -250,7 +252,7 @@ unit-build:
 .PHONY: sim-rest
 sim-rest: ## all simulations and differential tests, the property tests and the auditor's tests
 	$(TEST) ./e2e/audit
-	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 2h
+	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 2h $(SIM_SIZES)
 
 .PHONY: sim-mutants
 sim-mutants: ## that the simulation detects each broken protocol rule

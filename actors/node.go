@@ -54,6 +54,7 @@ type Node struct {
 	config     Config
 	log        *slog.Logger
 	supervisor *actor.PID
+	dispatcher *dispatcher // the supervisor's, which passes on every look-up
 	newMachine func(number int) stepper
 	plans      planCache
 	unwatch    func()
@@ -94,7 +95,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 
 func newNode(c Config) *Node {
 	return &Node{
-		config: c, log: c.Logger,
+		config: c, log: c.Logger, dispatcher: newDispatcher(),
 		stats:  make([]partitionStats, c.Partitions),
 		alarms: newCounterMap[partition.AlarmKind](), rejects: newCounterMap[string](),
 		failure: make(chan error, 1), stopped: make(chan struct{}), sweepTurns: newTurns(),
@@ -115,7 +116,8 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	root := c.System().Root
-	pid, err := root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newSupervisor(n) }), supervisorName)
+	props := actor.PropsFromProducer(func() actor.Actor { return newSupervisor(n) }, actor.WithDispatcher(n.dispatcher))
+	pid, err := root.SpawnNamed(props, supervisorName)
 	if err != nil {
 		c.Leave()
 		return fmt.Errorf("start the partitions: %w", err)
@@ -180,6 +182,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	n.leaveOnce.Do(func() {
 		n.config.Cluster.System().Root.Stop(n.supervisor)
 		n.config.Cluster.Leave()
+		n.dispatcher.close()
 	})
 	return err
 }

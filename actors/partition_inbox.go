@@ -169,7 +169,7 @@ func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
 	started.Store(true)
 }
 
-// dispatcher is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
+// dispatcher is that of a partition actor or the supervisor. A mailbox run that the log reader triggers executes on the
 // reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
 // other run goes to a worker, because its sender also serves other partitions. A worker stays for the next run,
 // since a new goroutine would have to grow its stack each time.

@@ -163,7 +163,7 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 		ctx.Send(q.caller, UserBehind)
 	default:
 		message := &inspectUser{Inspect: e, pendingQuery: q, partition: a.number, busy: a.machine.Busy(e.Key)}
-		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: message, Sender: q.caller})
+		a.sendInPlace(ctx, e.Key, message)
 	}
 }
 

@@ -54,6 +54,29 @@ func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, 
 	}
 }
 
+// mergeTarget is the response of [Node.SignedInAs].
+type mergeTarget struct {
+	user membership.UserKey
+	err  error
+}
+
+// SignedInAs returns the user that a non-member of an audience was last merged into, or "". The result and the
+// errors are those of [Node.Explain], but it evaluates nothing.
+func (n *Node) SignedInAs(ctx context.Context, audience membership.AudienceKey, key membership.UserKey) (membership.UserKey, error) {
+	read := func(a *userActor, _ *inspectUser) any {
+		set := a.state.Rules()
+		if d, defined := set.Definition(audience); !defined || d.Scope != set.ScopeOf(key) {
+			return mergeTarget{err: Absent(set, key, audience)}
+		}
+		return mergeTarget{user: a.state.SignedInAsAt(a.shared.evaluator, n.config.Now().UnixMilli())}
+	}
+	target, err := responseAs[mergeTarget](n.queryUser(ctx, &userQuery{key: key, read: read}))
+	if err != nil {
+		return "", fmt.Errorf("membership of %q: %w", key, err)
+	}
+	return target.user, target.err
+}
+
 // recordedEntry returns the time of a member's stored entry, or 0. An entry into a shadow does not count.
 func (m *inspectUser) recordedEntry(audience membership.AudienceKey) int64 {
 	for _, r := range m.Registers {

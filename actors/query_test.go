@@ -3,6 +3,7 @@ package actors
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -249,6 +250,33 @@ func TestExplain(t *testing.T) {
 		}
 		if _, err := n.Explain(t.Context(), "user 1", "unknown", 0); !errors.Is(err, ErrAudience) {
 			t.Errorf("got %v, want ErrAudience", err)
+		}
+		drain(t, n)
+	})
+}
+
+func TestSignedInAsFailsLikeExplain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestBus(t, 1, toggle+`
+---
+{entity: account, id: context.groupId, events: [Seen]}
+---
+{audience: busy, scope: account, when: {event: Seen}}
+`)
+		n := begin(t, config(b, 1))
+		for _, c := range []struct {
+			audience membership.AudienceKey
+			key      membership.UserKey
+			want     error
+		}{
+			{"switched-on", "ann", nil}, {"busy", "account:acme", nil},
+			{"unknown", "ann", ErrAudience}, {"busy", "ann", ErrScope}, {"switched-on", "account:acme", ErrScope},
+		} {
+			_, explained := n.Explain(t.Context(), c.key, c.audience, 0)
+			user, err := n.SignedInAs(t.Context(), c.audience, c.key)
+			if user != "" || !errors.Is(err, c.want) || fmt.Sprint(err) != fmt.Sprint(explained) {
+				t.Errorf("%s in %s: got %q, %v, want %v as %v", c.key, c.audience, user, err, c.want, explained)
+			}
 		}
 		drain(t, n)
 	})

@@ -69,7 +69,7 @@ func (a *userActor) handle(ctx actor.Context, message any) {
 	case indexUser:
 		a.indexAddresses()
 	case *inspectUser:
-		ctx.Respond(m.query.read(a, m))
+		ctx.Send(m.caller, m.query.read(a, m))
 	}
 }
 

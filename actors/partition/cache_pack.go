@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/klauspost/compress/s2"
@@ -55,6 +56,21 @@ type packedSnapshots struct {
 	len         int    // snapshots in all generations
 	scratch     []byte // for a compressed snapshot
 	joined      []byte // for a key and its record
+
+	// taken is the last snapshot that was removed. After a look-up it returns unchanged, and is not compressed again.
+	taken takenSnapshot
+}
+
+// takenSnapshot is a snapshot with the record that it had in a generation.
+type takenSnapshot struct {
+	id       int // of the generation
+	data     []byte
+	revision uint64
+	record   string
+}
+
+func (t *takenSnapshot) equals(id int, data []byte, revision uint64) bool {
+	return t.id == id && t.revision == revision && bytes.Equal(t.data, data)
 }
 
 // generation holds the snapshots that were packed at about the same time.
@@ -98,6 +114,19 @@ func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, rev
 	if g.records == nil {
 		g.records = make(map[membership.UserKey]string)
 	}
+	p.joined = append(p.joined[:0], key...)
+	if p.taken.equals(id, data, revision) {
+		p.joined = append(p.joined, p.taken.record...)
+	} else {
+		p.joined = p.appendRecord(p.joined, g, data, revision)
+	}
+	joined := string(p.joined) // one object for the collector to mark, rather than two
+	g.records[membership.UserKey(joined[:len(key)])] = joined[len(key):]
+	p.len++
+}
+
+// appendRecord appends a snapshot's record for a generation: its storage revision, and its data.
+func (p *packedSnapshots) appendRecord(record []byte, g *generation, data []byte, revision uint64) []byte {
 	head := revision << 1 // the last bit says whether the dictionary is needed
 	if g.dict != nil {
 		head++
@@ -106,12 +135,7 @@ func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, rev
 	} else {
 		g.learn(data)
 	}
-	p.joined = append(p.joined[:0], key...)
-	p.joined = binary.AppendUvarint(p.joined, head)
-	p.joined = append(p.joined, data...)
-	joined := string(p.joined) // one object for the collector to mark, rather than two
-	g.records[membership.UserKey(joined[:len(key)])] = joined[len(key):]
-	p.len++
+	return append(binary.AppendUvarint(record, head), data...)
 }
 
 // has reports whether a key has a packed snapshot.
@@ -140,7 +164,8 @@ func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision ui
 		if head&1 != 0 {
 			data, _ = g.dict.Decode(nil, data) // on failure, the snapshot is read from storage
 		}
-		return data, head >> 1, p.youngest() - i
+		p.taken = takenSnapshot{id: p.youngest() - i, data: data, revision: head >> 1, record: record}
+		return data, p.taken.revision, p.taken.id
 	}
 	return nil, 0, 0
 }

@@ -1,14 +1,20 @@
 package partition
 
+import "slices"
+
 // onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
 // state would be stale.
+//
+// A query makes its user a visitor, unless it finds them packed. They then return to their generation: in the
+// youngest they would count a second time, and push other visitors out.
 func (uc *userCache) onQuery(in Query) {
 	if !uc.m.answersQueries() {
 		uc.m.emit(Inspect{ID: in.ID, Unavailable: true})
 		return
 	}
 	e := uc.entry(in.Key)
-	if !e.visitor && !in.Background {
+	wasPacked := e.starting() && e.packedIn != 0
+	if !e.visitor && !in.Background && !wasPacked {
 		uc.markVisitor(e)
 	}
 	uc.m.publisher.expedite(e)
@@ -17,6 +23,11 @@ func (uc *userCache) onQuery(in Query) {
 		return
 	}
 	uc.hold(e, heldInput{isQuery: true, query: in.ID})
+}
+
+// holdsOnlyQueries reports whether no input waits for the user.
+func (e *entry) holdsOnlyQueries() bool {
+	return !slices.ContainsFunc(e.held, func(h heldInput) bool { return !h.isQuery })
 }
 
 // inspect passes a query to the user's actor, with the user's erasures and membership records.

@@ -68,7 +68,7 @@ type Activate struct {
 	State []byte
 	Trail []byte // as in [Snapshot]
 	Rules *rules.RuleSet
-	// Transient says that the user is no visitor, and will be passivated soon unless they become one.
+	// Transient says that the user will be passivated soon: they are no visitor, or only queries wait for them.
 	Transient bool
 }
 
@@ -76,7 +76,7 @@ type Activate struct {
 type Deliver struct {
 	Key       membership.UserKey
 	Input     rules.Input
-	Transient bool // as in [Activate]
+	Transient bool // the user is no visitor
 }
 
 // Capture asks for a user's encoded state and, optionally, memberships: [Captured].

@@ -33,3 +33,22 @@ func TestEditsDoNotPostponeThePurgeOfAnExpiredVisitor(t *testing.T) {
 		t.Error("the next edit: got the empty snapshot rewritten, want it skipped")
 	}
 }
+
+func TestSignedInAsExpiresAsInAnExplanation(t *testing.T) {
+	t.Parallel()
+	const day = 24 * 60 * 60 * 1000
+	set := compileYAML(t, 1, "audience: a\nwhen: {event: Never}")
+	cfg, ev := session.Config{Forget: 10 * day}, rules.NewEvaluator()
+	device := session.New("device", set, cfg)
+	link := rules.Transfer{Kind: rules.LinkTransfer, From: "ann", To: "device", Link: rules.Link{User: "ann", At: start}}
+	if _, err := device.Step(ev, rules.Input{Kind: rules.TransferInput, At: start, Seq: 2, Transfer: &link}); err != nil {
+		t.Fatal(err)
+	}
+	for days, want := range map[int64]membership.UserKey{0: "ann", 9: "ann", 11: ""} {
+		now := start + days*day
+		x, _ := device.Explain(now, "a", nil)
+		if got := device.SignedInAsAt(ev, now); got != want || got != x.SignedInAs {
+			t.Errorf("after %d days: got %q, want %q; the explanation has %q", days, got, want, x.SignedInAs)
+		}
+	}
+}

@@ -195,6 +195,19 @@ func (s *Session) Explain(now int64, audience membership.AudienceKey, by *rules.
 	return x, ok
 }
 
+// SignedInAsAt is [Session.SignedInAs] as [Session.Explain] reports it at now: an expired state has no links.
+// The evaluator must not be in the middle of a step.
+func (s *Session) SignedInAsAt(ev *rules.Evaluator, now int64) membership.UserKey {
+	if s.SignedInAs() == "" { // no deadline adds a link
+		return ""
+	}
+	s = s.asOf(ev, now)
+	if s.expired(max(s.at, min(now, s.next-1))) {
+		return ""
+	}
+	return s.SignedInAs()
+}
+
 // Profile returns the user's attributes as of now, and their memberships as last decided. An instant before
 // the last applied input counts as that input's. A public profile has only the data that a browser may see.
 // The evaluator must not be in the middle of a step.

@@ -1,6 +1,7 @@
 package ofrep
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -36,19 +37,40 @@ type evaluation struct {
 	ErrorDetails string         `json:"errorDetails,omitempty"`
 }
 
-func (f *Flags) all() []evaluation {
-	all := make([]evaluation, 0, len(f.Names.Audiences)+len(f.Names.Attributes))
+// The JSON of an audience's [evaluation], around its key. A key has no character that needs an escape.
+const (
+	beforeKey      = `{"key":"`
+	afterMember    = `","value":true,"reason":"` + reasonMatch + `","variant":"member"}`
+	afterNonMember = `","value":false,"reason":"` + reasonMatch + `","variant":"non-member"}`
+)
+
+// appendAll appends the JSON of all flags. It writes the audiences itself, because encoding each one's [evaluation]
+// would take longer than the look-up.
+func (f *Flags) appendAll(data []byte) ([]byte, error) {
+	data = append(data, `{"flags":[`...)
 	for _, key := range f.Names.Audiences {
-		all = append(all, f.audience(key))
+		after := afterNonMember
+		if slices.Contains(f.Profile.Memberships, key) {
+			after = afterMember
+		}
+		data = append(data, beforeKey...)
+		data = append(data, key...)
+		data = append(data, after...)
+		data = append(data, ',')
 	}
 	for _, name := range f.Names.Attributes {
 		key := name
 		if slices.Contains(f.Names.Audiences, membership.AudienceKey(name)) {
 			key = attributePrefix + name
 		}
-		all = append(all, f.attribute(key, name))
+		encoded, err := json.Marshal(f.attribute(key, name))
+		if err != nil {
+			return nil, err
+		}
+		data = append(data, encoded...)
+		data = append(data, ',')
 	}
-	return all
+	return append(bytes.TrimSuffix(data, []byte(",")), "]}"...), nil
 }
 
 func (f *Flags) one(key string) evaluation {

@@ -11,7 +11,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -74,12 +76,12 @@ func Serve(w http.ResponseWriter, r *http.Request, source Source) {
 	case err != nil:
 		status, e := failure(err)
 		e.Key = key
-		respond(w, r, status, e)
+		respond(w, status, &e)
 	case key == "":
-		respond(w, r, http.StatusOK, map[string]any{"flags": flags.all()})
+		respondWithAll(w, r, flags)
 	default:
 		e := flags.one(key)
-		respond(w, r, e.status(), e)
+		respond(w, e.status(), &e)
 	}
 }
 
@@ -141,22 +143,44 @@ func (e *evaluation) status() int {
 	}
 }
 
-// respond writes a JSON body. A successful bulk response has an ETag, the hash of the body.
-func respond(w http.ResponseWriter, r *http.Request, status int, body any) {
-	data, err := json.Marshal(body)
+// respond writes one evaluation.
+func respond(w http.ResponseWriter, status int, e *evaluation) {
+	data, err := json.Marshal(e)
 	if err != nil {
-		http.Error(w, "cannot encode the response", http.StatusInternalServerError)
+		http.Error(w, notEncoded, http.StatusInternalServerError)
 		return
 	}
-	if status == http.StatusOK && r.PathValue("key") == "" {
-		sum := sha256.Sum256(data)
-		tag := `"` + hex.EncodeToString(sum[:16]) + `"`
-		w.Header().Set("ETag", tag)
-		if strings.Contains(r.Header.Get("If-None-Match"), tag) { // also in a list, or weakened by a proxy
-			w.WriteHeader(http.StatusNotModified)
-			return
-		}
+	writeJSON(w, status, data)
+}
+
+// notEncoded is the response if a value has no JSON.
+const notEncoded = "cannot encode the response"
+
+// bulkBuffers holds buffers for bulk responses, which take about 90 bytes for each audience.
+var bulkBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// respondWithAll writes all flags. Their ETag is the hash of the body.
+func respondWithAll(w http.ResponseWriter, r *http.Request, flags *Flags) {
+	buffer := bulkBuffers.Get().(*[]byte)
+	defer bulkBuffers.Put(buffer)
+	data, err := flags.appendAll((*buffer)[:0])
+	if err != nil {
+		http.Error(w, notEncoded, http.StatusInternalServerError)
+		return
 	}
+	*buffer = data
+	sum := sha256.Sum256(data)
+	tag := `"` + hex.EncodeToString(sum[:16]) + `"`
+	w.Header().Set("ETag", tag)
+	if strings.Contains(r.Header.Get("If-None-Match"), tag) { // also in a list, or weakened by a proxy
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	w.Header().Set("Content-Length", strconv.Itoa(len(data))) // chunks would take a further write
+	writeJSON(w, http.StatusOK, data)
+}
+
+func writeJSON(w http.ResponseWriter, status int, data []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(data) // the client has gone

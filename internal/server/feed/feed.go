@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/api/ofrep"
 )
 
 const (
@@ -46,10 +48,11 @@ type Feed struct {
 	close   context.CancelFunc
 	running sync.WaitGroup
 
-	visibility visibilityReader
-	seed       maphash.Seed
-	files      filesCheck
-	evaluating chan struct{} // bounds the OFREP queries in flight
+	visibility  visibilityReader
+	seed        maphash.Seed
+	files       filesCheck
+	evaluating  chan struct{} // bounds the OFREP queries in flight
+	flagDecoder ofrep.Decoder
 
 	opening sync.Mutex
 	hub     *hub // nil until the first stream

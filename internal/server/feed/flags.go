@@ -2,7 +2,6 @@ package feed
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -80,12 +79,15 @@ func (f *Feed) queryFlags(ctx context.Context, v visitor) (*ofrep.Flags, error) 
 		return nil, ctx.Err()
 	}
 	return readAs(v, func(key usher.UserKey) (*ofrep.Flags, bool, error) {
-		flags := new(ofrep.Flags)
 		data, err := query(ctx, f.cfg.Conn, subject.RequestPublicFlags, key)
-		if err == nil {
-			err = json.Unmarshal(data, flags)
+		if err != nil {
+			return nil, false, err
 		}
-		return flags, flags.Profile.Identified, err
+		flags, err := f.flagDecoder.Decode(data)
+		if err != nil {
+			return nil, false, err
+		}
+		return flags, flags.Profile.Identified, nil
 	})
 }
 

@@ -4,13 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/wire/visibility"
 )
@@ -18,30 +17,25 @@ import (
 // visibilityReader reads the record of hidden audiences and public attributes. Concurrent callers share a
 // request, so a gateway has at most one in flight.
 type visibilityReader struct {
-	nc      *nats.Conn
-	started atomic.Uint64 // requests so far
+	nc       *nats.Conn
+	requests parallel.SharedRead[*visibility.Record]
 
-	mu       sync.Mutex // held during a request
-	finished uint64
-	record   *visibility.Record
-	data     string // the record as stored
-	err      error
+	// Only the running request uses these.
+	record *visibility.Record
+	data   string // the record as stored
 }
 
 // read returns the record as of some instant after the call, so it covers every transition
 // that the caller already has. It never falls back on an earlier result.
 func (v *visibilityReader) read(ctx context.Context) (*visibility.Record, error) {
-	before := v.started.Load()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.finished <= before {
-		v.finished = v.started.Add(1)
-		v.err = v.request(ctx)
+	record, err := v.requests.Do(ctx, func() (*visibility.Record, error) {
+		err := v.request(ctx)
+		return v.record, err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the visibility of audiences: %w", err)
 	}
-	if v.err != nil {
-		return nil, fmt.Errorf("read the visibility of audiences: %w", v.err)
-	}
-	return v.record, nil
+	return record, nil
 }
 
 func (v *visibilityReader) request(ctx context.Context) error {

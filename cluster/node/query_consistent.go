@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -55,6 +56,9 @@ func (s *services) routedLookup(route ownerRoute, consistent bool) handler {
 
 // ignoredConsistency returns the warnings of a request's key and consistent.
 func (s *services) ignoredConsistency(body []byte) []api.Warning {
+	if !bytes.Contains(body, []byte("true")) { // spares most look-ups the decoding
+		return nil
+	}
 	var r profileRequest
 	if json.Unmarshal(body, &r) != nil || !r.Consistent {
 		return nil

@@ -65,7 +65,7 @@ func (n *Node) flagsWithRetries(ctx context.Context, r *profileRequest) (*ofrep.
 }
 
 func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*ofrep.Flags, error) {
-	p, err := call[membership.Profile](ctx, s.routedLookup(profileRoute(public), r.Consistent), r)
+	p, err := s.profile(ctx, r, public)
 	if err != nil {
 		return nil, err
 	}
@@ -96,16 +96,23 @@ type flagNames struct {
 	public   ofrep.Names
 }
 
+// latestNames returns the names of a revision that was the newest at some instant after the call. So what an edit
+// has made private is never among them once that edit is stored, whether or not this node has heard of it.
 func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	return s.nameReads.Do(ctx, s.readNames)
+}
+
+// readNames reads the newest revision's number, and its definitions if that has changed.
+func (s *services) readNames() (*flagNames, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, queryTimeout)
 	defer cancel()
 	definitions := s.node.conn.Definitions()
 	revision, err := definitions.Newest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if names := s.flagNames.Load(); names != nil && names.revision == revision {
-		return names, nil
+	if s.names != nil && s.names.revision == revision {
+		return s.names, nil
 	}
 	manifest, defs, err := definitions.Revision(ctx, revision)
 	if err != nil {
@@ -124,7 +131,7 @@ func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
 			addName(&names.public, def, defs)
 		}
 	}
-	s.flagNames.Store(names)
+	s.names = names
 	return names, nil
 }
 

@@ -82,7 +82,8 @@ func (s *services) members(ctx context.Context, body []byte) (any, error) {
 	case r.Audience == "":
 		return s.counts(ctx, r.Shadows)
 	case r.Key != "":
-		return s.routedLookup(memberRoute(), r.Consistent)(ctx, body)
+		route := memberRoute().decodedAs(r.Key, func(ctx context.Context, n *actors.Node) (any, error) { return member(ctx, n, &r) })
+		return s.routedLookup(route, r.Consistent)(ctx, body)
 	default:
 		return s.page(ctx, r)
 	}
@@ -105,11 +106,9 @@ func member(ctx context.Context, n *actors.Node, r *membersRequest) (any, error)
 		answer.Member, answer.Since = true, &at
 		return answer, nil
 	}
-	x, err := n.Explain(ctx, r.Key, r.Audience, time.Now().UnixMilli())
-	if err != nil {
+	if answer.SignedInAs, err = n.SignedInAs(ctx, r.Audience, r.Key); err != nil {
 		return nil, err
 	}
-	answer.SignedInAs = x.SignedInAs
 	return answer, nil
 }
 

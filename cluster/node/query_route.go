@@ -56,9 +56,20 @@ func keyRoute[R any](name string, keyOf func(*R) membership.UserKey, serve func(
 		if err := json.Unmarshal(body, &r); err != nil {
 			return ownerQuery{}, fmt.Errorf("%w: want {\"key\": ...}: %w", errRequest, err)
 		}
-		_, err := subject.Encode(string(keyOf(&r)))
-		return ownerQuery{key: keyOf(&r), serve: func(ctx context.Context, n *actors.Node) (any, error) { return serve(ctx, n, &r) }}, err
+		return keyQuery(keyOf(&r), func(ctx context.Context, n *actors.Node) (any, error) { return serve(ctx, n, &r) })
 	}}
+}
+
+// keyQuery returns a query about one key, or an error if the key is invalid.
+func keyQuery(key membership.UserKey, serve func(context.Context, *actors.Node) (any, error)) (ownerQuery, error) {
+	_, err := subject.Encode(string(key))
+	return ownerQuery{key: key, serve: serve}, err
+}
+
+// decodedAs returns a [keyRoute] for one request that the caller has decoded. Only another node decodes it again.
+func (route ownerRoute) decodedAs(key membership.UserKey, serve func(context.Context, *actors.Node) (any, error)) ownerRoute {
+	route.decode = func([]byte) (ownerQuery, error) { return keyQuery(key, serve) }
+	return route
 }
 
 func requestedKey(r *keyRequest) membership.UserKey { return r.Key }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -17,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/report/why"
@@ -49,7 +49,9 @@ type services struct {
 	erased      erasedEvents
 	transfers   transferCheck
 	merges      *settler
-	flagNames   atomic.Pointer[flagNames]
+
+	nameReads parallel.SharedRead[*flagNames]
+	names     *flagNames // the result of the last read, for the next one
 
 	stopping    sync.Mutex             // keeps new work from starting while stop waits
 	previewJobs map[string]*previewJob // by the client's job name; guarded by stopping
@@ -57,6 +59,7 @@ type services struct {
 	slots          *semaphore.Weighted // limits requests from clients
 	forwardedSlots *semaphore.Weighted // limits forwarded requests separately, so that two nodes cannot deadlock
 	running        sync.WaitGroup
+	nextRequest    chan func() // to a worker that waits
 
 	consistentSlots *semaphore.Weighted // limits consistent look-ups, which give up their other slot
 }
@@ -75,6 +78,7 @@ func startServices(n *Node) (*services, error) {
 		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: newDoctorCache(n),
 	}
 	s.consistentSlots = semaphore.NewWeighted(consistentMax)
+	s.nextRequest = make(chan func())
 	var err error
 	if s.logs, err = journal.New(nc, n.installation.Partitions); err != nil {
 		return nil, err
@@ -118,7 +122,7 @@ func (s *services) stop() error {
 	return err
 }
 
-// concurrently runs each request in its own goroutine, because one may wait for a partition's takeover.
+// concurrently runs each request on a worker of its own, because one may wait for a partition's takeover.
 func (s *services) concurrently(answer handler) nats.MsgHandler {
 	return func(r *nats.Msg) {
 		s.begin(s.slots, func(ctx context.Context) { s.logSendError(r.Subject, respond(ctx, r, answer)) })
@@ -140,14 +144,32 @@ func (s *services) begin(slots *semaphore.Weighted, run func(context.Context)) {
 		run(s.ctx)
 		return
 	}
-	go func() {
+	request := func() {
 		defer s.running.Done()
 		release := sync.OnceFunc(func() { slots.Release(1) })
 		defer release()
 		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 		defer cancel()
 		run(context.WithValue(ctx, slotKey{}, release))
-	}()
+	}
+	select {
+	case s.nextRequest <- request:
+	default:
+		s.running.Go(func() { s.work(request) })
+	}
+}
+
+// work runs a request, and then further ones until the services stop. A new goroutine for each would have to grow
+// its stack, which takes a tenth of a look-up's time. The slots bound the workers.
+func (s *services) work(request func()) {
+	for {
+		request()
+		select {
+		case request = <-s.nextRequest:
+		case <-s.ctx.Done():
+			return
+		}
+	}
 }
 
 // slotKey is the context key of the function that releases a request's slot.

@@ -28,8 +28,16 @@ func (s *services) profileQuery() api.Query {
 		Description: "Values are as of the time of the request. An unknown user has the values of an empty history.",
 		Ignored:     s.ignoredConsistency,
 	}, func(ctx context.Context, r *profileRequest) (*membership.Profile, error) {
-		return call[membership.Profile](ctx, s.routedLookup(profileRoute(false), r.Consistent), r)
+		return s.profile(ctx, r, false)
 	})
+}
+
+// profile returns a key's profile, or the part of it that was public when its partition last read an edit.
+func (s *services) profile(ctx context.Context, r *profileRequest, public bool) (*membership.Profile, error) {
+	route := profileRoute(public).decodedAs(r.Key, func(ctx context.Context, n *actors.Node) (any, error) {
+		return n.Profile(ctx, r.Key, public)
+	})
+	return call[membership.Profile](ctx, s.routedLookup(route, r.Consistent), r)
 }
 
 // profileRoute asks a key's owner for its profile, or for the public part of it.

@@ -88,9 +88,11 @@ func NoRoute(w http.ResponseWriter, r *http.Request, mux *http.ServeMux) error {
 // Marshal encodes a response like [json.Marshal], except that a nil slice or map is
 // empty instead of null, so that clients have one case less.
 func Marshal(response any) ([]byte, error) {
-	return jsonv2.Marshal(response, jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false), jsonv2.FormatNilMapAsNull(false),
-		jsonv2.WithMarshalers(numbers))
+	return jsonv2.Marshal(response, marshalOptions)
 }
+
+var marshalOptions = jsonv2.JoinOptions(
+	jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false), jsonv2.FormatNilMapAsNull(false), jsonv2.WithMarshalers(numbers))
 
 // numbers writes [json.Number], which the library would take for a string.
 var numbers = jsonv2.MarshalToFunc(func(e *jsontext.Encoder, n json.Number) error { return e.WriteValue(jsontext.Value(n)) })

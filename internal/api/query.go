@@ -113,7 +113,11 @@ func (q Query) serve(ctx context.Context, body []byte, warnings []Warning) (any,
 	}
 	var result huma.ValidateResult
 	huma.Validate(q.registry, q.schema, huma.NewPathBuffer([]byte("body"), len("body")), huma.ModeWriteToServer, request, &result)
-	if failures := slices.Concat(result.Errors, nullFields(q.registry, q.schema, request, "body")); len(failures) > 0 {
+	failures := result.Errors
+	if bytes.Contains(body, []byte("null")) {
+		failures = append(failures, nullFields(q.registry, q.schema, request, "body")...)
+	}
+	if len(failures) > 0 {
 		return nil, invalid(failures)
 	}
 	response, err := q.handle(ctx, body)

@@ -28,17 +28,22 @@ type Warning struct {
 
 // unknownNames warns of the names that are not among the known ones.
 func unknownNames(names, known []string, equal func(a, b string) bool) []Warning {
-	slices.Sort(names)
+	isKnown := func(name string) bool {
+		return slices.ContainsFunc(known, func(k string) bool { return equal(k, name) })
+	}
+	unknown := slices.DeleteFunc(names, isKnown)
+	if len(unknown) == 0 {
+		return nil
+	}
+	slices.Sort(unknown)
 	slices.Sort(known)
 	expected := "there are none"
 	if len(known) > 0 {
 		expected = "expected " + strings.Join(known, ", ")
 	}
 	var warnings []Warning
-	for _, name := range names {
-		if len(warnings) < fieldsMax && !slices.ContainsFunc(known, func(k string) bool { return equal(k, name) }) {
-			warnings = append(warnings, Warning{CodeUnknownField, name, fmt.Sprintf("unknown field %q was ignored: %s", name, expected)})
-		}
+	for _, name := range unknown[:min(len(unknown), fieldsMax)] {
+		warnings = append(warnings, Warning{CodeUnknownField, name, fmt.Sprintf("unknown field %q was ignored: %s", name, expected)})
 	}
 	return warnings
 }

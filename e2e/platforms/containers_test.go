@@ -72,8 +72,8 @@ func checkSingleNode(t *testing.T, e *engine) {
 	var password, secretsKey string
 	step(t, "refusal without a token", func(t *testing.T) {
 		e.run(t, headerBlock(t, "openssl req"))
-		e.run(t, "compose ps; compose logs; compose down")
-		e.refuse(t, "compose run --rm --build usher", "pass --token")
+		e.refuse(t, "compose up --build --wait")
+		e.expect(t, "compose ps; compose logs; compose down", "pass --token")
 	})
 	step(t, "start", func(t *testing.T) {
 		password = printedPassword(t, e.run(t, headerBlock(t, "accounts create")))

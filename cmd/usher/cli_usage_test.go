@@ -59,7 +59,7 @@ func TestNonsenseForServe(t *testing.T) {
 		{"serve --nats banana://x", exitUsage, "--nats: expected a server URL"},
 		{"serve --gateway-https-cert c.pem", exitUsage, "--gateway ADDRESS"},
 		{"gateway --https-cert c.pem", exitUsage, "--https-cert and --https-key must be given together"},
-		{"gateway --https-cert c.pem --https-key k.pem", exitUsage, "--https-cert: stat c.pem"},
+		{"gateway --https-cert c.pem --https-key k.pem", exitUsage, "--https-cert: open c.pem"},
 		{"serve --prune --audiences " + write(t, "empty.yaml", "---\n"), exitUsage, "--prune would delete all"},
 		{"serve --audiences /no/such/dir", exitUsage, "/no/such/dir"},
 		{"serve --http= --nats nats://127.0.0.1:1 --creds no-such-file", exitUsage, "--creds: open no-such-file"},

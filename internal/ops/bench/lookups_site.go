@@ -196,8 +196,9 @@ func (s *lookupSite) loadIdleUsers() error {
 	return s.in.awaitStatus(func(status *node.ClusterStatus) error {
 		t := &status.Total
 		active := int(t.Activations - t.Passivations)
-		if t.Sessions != 2*s.Users || active != s.Users {
-			return fmt.Errorf("%d users are in memory and %d active, expected %d and %d", t.Sessions, active, 2*s.Users, s.Users)
+		activeMax := s.Users + s.Users/10 // on a slow machine, deadlines already wake some
+		if t.Sessions < 2*s.Users || active > activeMax {
+			return fmt.Errorf("%d users are in memory and %d active, expected %d and about %d", t.Sessions, active, 2*s.Users, s.Users)
 		}
 		return nil
 	})

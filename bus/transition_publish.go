@@ -14,9 +14,11 @@ import (
 //
 // It does not block, and tries once. done receives the outcome: stored, refused, or in doubt.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
-	if p.Deferrable && !b.records.indexed(p.Expected) { // an old member's: see transition_schedule.go
-		inTurn(b, p.Register.Key, p.Expected, b.publish, p, done)
-		return
+	if p.Deferrable {
+		if turn, old := b.records.turnFor(p.Expected); old { // see transition_schedule.go
+			inTurn(b, p.Register.Key, turn, b.publish, p, done)
+			return
+		}
 	}
 	b.publish(p, done)
 }
@@ -74,7 +76,7 @@ func mustToken(key membership.UserKey) subject.Token {
 // which transitions the old owner has already stored.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	if r.Deferrable { // the server reads the file even if it has its index
-		inTurn(b, r.Register.Key, r.Known, b.readRegister, r, done)
+		inTurn(b, r.Register.Key, fileOf(r.Known), b.readRegister, r, done)
 		return
 	}
 	b.readRegister(r, done)

@@ -3,7 +3,6 @@ package bus
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -15,13 +14,15 @@ import (
 // nothing. So deferrable requests for such records take turns, and a live transition waits for one file at most.
 
 const (
-	// indexSpan is the range of sequences that count as one file. A file has about 9,000 small transitions. Where a
-	// range lies in two files, a request may reach the second without a turn.
+	// indexSpan is the range of sequences that count as one file. A file has about 7,000 small transitions.
 	indexSpan = 2048
-	// indexKept is how long an index counts as loaded, in seconds.
-	indexKept = 90
-	// indexesMax is the number of ranges whose last use is remembered.
-	indexesMax = 1 << 14
+	// A range may lie in two files, so its first use does not prove that all of it is indexed. Until it has been used
+	// usesMin times, its requests share turns with those of other such ranges, sharedTurnMax at a time.
+	usesMin, sharedTurnMax = 8, 16
+	// indexKept is how long an index counts as loaded.
+	indexKept = 90 * time.Second
+	// spansMax is the number of ranges whose use is remembered.
+	spansMax = 1 << 14
 	// indexPauseMax bounds the pause after a turn, in which the server has no file to read for this node.
 	indexPauseMax = 25 * time.Millisecond
 )
@@ -31,12 +32,18 @@ var _ partition.DeferringBus = (*Bus)(nil)
 // recordScheduler orders a node's deferrable requests for membership records. It is safe for concurrent use.
 type recordScheduler struct {
 	turns fileTurns
-	began time.Time
-	// used holds a range's number in the upper half, and the second until which its index is loaded in the lower.
-	used [indexesMax]atomic.Uint64
 
 	mu      sync.Mutex
+	spans   map[uint64]spanUse // by a range's number modulo spansMax
+	shared  uint64             // requests that were given a shared turn
 	waiting map[membership.UserKey][]*deferredRequest
+}
+
+// spanUse counts the uses of a range since its index was last presumed dropped.
+type spanUse struct {
+	span uint64
+	uses int
+	last time.Time
 }
 
 // deferredRequest waits for its turn, unless it is expedited first.
@@ -45,38 +52,56 @@ type deferredRequest struct{ send turnRequest }
 func newRecordScheduler() *recordScheduler {
 	return &recordScheduler{
 		turns:   fileTurns{allowed: func(int) int { return 1 }, turnMax: timeoutMin, pauseMax: indexPauseMax},
-		began:   time.Now(),
+		spans:   make(map[uint64]spanUse),
 		waiting: make(map[membership.UserKey][]*deferredRequest),
 	}
 }
 
-func (s *recordScheduler) seconds() uint64 { return uint64(time.Since(s.began) / time.Second) }
-
 // noteUsed records that the server has just used the indexes that hold some sequences. 0 is no sequence.
 func (s *recordScheduler) noteUsed(sequences ...uint64) {
-	until := s.seconds() + indexKept
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, seq := range sequences {
 		if span := seq / indexSpan; seq > 0 {
-			s.used[span%indexesMax].Store(span<<32 | until)
+			s.spans[span%spansMax] = spanUse{span: span, uses: s.uses(span, now) + 1, last: now}
 		}
 	}
 }
 
-// indexed reports whether the server probably has the index that holds a sequence.
-func (s *recordScheduler) indexed(seq uint64) bool {
-	span := seq / indexSpan
-	used := s.used[span%indexesMax].Load()
-	until := used & (1<<32 - 1)
-	return used>>32 == span && s.seconds() < until
+// uses returns how often a range has been used lately. The caller holds mu.
+func (s *recordScheduler) uses(span uint64, now time.Time) int {
+	use := s.spans[span%spansMax]
+	if use.span != span || now.Sub(use.last) >= indexKept {
+		return 0
+	}
+	return use.uses
 }
 
-// await sends a key's request in the turn of the file that holds a sequence.
-func (s *recordScheduler) await(key membership.UserKey, seq uint64, send turnRequest) {
+// fileOf returns the file that holds a sequence.
+func fileOf(seq uint64) streamFile { return streamFile{span: seq / indexSpan} }
+
+// turnFor returns the turn of a compare-and-set on a sequence, and reports whether it needs one.
+func (s *recordScheduler) turnFor(seq uint64) (turn streamFile, needed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch uses := s.uses(seq/indexSpan, time.Now()); {
+	case uses == 0:
+		return fileOf(seq), true
+	case uses < usesMin:
+		s.shared++
+		return streamFile{stream: -1, span: s.shared / sharedTurnMax}, true
+	}
+	return streamFile{}, false
+}
+
+// await sends a key's request in a turn.
+func (s *recordScheduler) await(key membership.UserKey, turn streamFile, send turnRequest) {
 	r := &deferredRequest{send: send}
 	s.mu.Lock()
 	s.waiting[key] = append(s.waiting[key], r)
 	s.mu.Unlock()
-	s.turns.add(streamFile{span: seq / indexSpan}, func(answered func()) {
+	s.turns.add(turn, func(answered func()) {
 		if s.take(key, r) {
 			send(answered)
 		} else {
@@ -116,12 +141,11 @@ func (s *recordScheduler) expedite(key membership.UserKey) {
 // Expedite sends the key's deferred requests without waiting for their turns.
 func (b *Bus) Expedite(e partition.Expedite) { b.records.expedite(e.Key) }
 
-// inTurn sends a request about a key's record in the turn of the file that holds a sequence, unless the bus has
-// stopped by then.
+// inTurn sends a request about a key's record in a turn, unless the bus has stopped by then.
 func inTurn[Request, Response any](
-	b *Bus, key membership.UserKey, seq uint64, send func(Request, func(Response)), request Request, done func(Response),
+	b *Bus, key membership.UserKey, turn streamFile, send func(Request, func(Response)), request Request, done func(Response),
 ) {
-	b.records.await(key, seq, func(answered func()) {
+	b.records.await(key, turn, func(answered func()) {
 		if b.ctx.Err() != nil {
 			answered()
 			return

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +12,7 @@ import (
 // await queues a key's request for each sequence.
 func (r *sentSaves) await(s *recordScheduler, key membership.UserKey, sequences ...uint64) {
 	for _, seq := range sequences {
-		s.await(key, seq, func(answered func()) {
+		s.await(key, fileOf(seq), func(answered func()) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.replaced = append(r.replaced, seq)
@@ -42,18 +43,35 @@ func TestDeferredRequestsTakeTurnsUnlessExpedited(t *testing.T) {
 	})
 }
 
-func TestIndexCountsAsLoadedForAWhileAfterItsUse(t *testing.T) {
+func TestRangeNeedsNoTurnWhileItIsInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newRecordScheduler()
-		s.noteUsed(0, 3*indexSpan)
-		for seq, want := range map[uint64]bool{2: false, 3*indexSpan + 1: true, 4 * indexSpan: false, (3 + indexesMax) * indexSpan: false} {
-			if got := s.indexed(seq); got != want {
-				t.Errorf("sequence %d: got indexed %t, want %t", seq, got, want)
+		wantOwnTurn := func(seq uint64) {
+			t.Helper()
+			if turn, needed := s.turnFor(seq); !needed || turn != fileOf(seq) {
+				t.Errorf("sequence %d: got the turn %v (%t), want that of its file", seq, turn, needed)
 			}
 		}
-		<-time.After(indexKept * time.Second)
-		if s.indexed(3 * indexSpan) {
-			t.Errorf("an index counts as loaded after %d s, want it expired", indexKept)
+		s.noteUsed(0, 3*indexSpan, 5*indexSpan)
+		wantOwnTurn(2)
+		wantOwnTurn(4 * indexSpan)
+		wantOwnTurn((3 + spansMax) * indexSpan)
+
+		turns := make(map[streamFile]int)
+		for i := range uint64(3 * sharedTurnMax) {
+			if turn, needed := s.turnFor((3 + i%2*2) * indexSpan); needed {
+				turns[turn]++
+			}
 		}
+		if len(turns) < 3 || len(turns) > 4 {
+			t.Errorf("ranges that were used once: got the turns %v, want them shared by %d requests", turns, sharedTurnMax)
+		}
+
+		s.noteUsed(slices.Repeat([]uint64{3 * indexSpan}, usesMin-1)...)
+		if turn, needed := s.turnFor(3*indexSpan + 1); needed {
+			t.Errorf("after %d uses: got the turn %v, want none", usesMin, turn)
+		}
+		<-time.After(indexKept)
+		wantOwnTurn(3 * indexSpan)
 	})
 }

@@ -14,11 +14,9 @@ import (
 //
 // It does not block, and tries once. done receives the outcome: stored, refused, or in doubt.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
-	if p.Deferrable {
-		if turn, old := b.records.turnFor(p.Expected); old { // see transition_schedule.go
-			inTurn(b, p.Register.Key, turn, b.publish, p, done)
-			return
-		}
+	if p.Deferrable || b.records.holds(p.Register.Key) { // perhaps an old member's
+		b.schedulePublish(p, done)
+		return
 	}
 	b.publish(p, done)
 }
@@ -38,7 +36,7 @@ func (b *Bus) publish(p partition.Publish, done func(partition.Published)) {
 	report := b.publishTrace(p, &w.msg, done)
 	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
-			b.records.noteUsed(p.Expected, seq)
+			b.records.indexes.noteUsed(p.Expected, seq)
 			b.onTransitionStored(subj, p)
 		}
 		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
@@ -75,8 +73,8 @@ func mustToken(key membership.UserKey) subject.Token {
 // ReadRegister reads a membership record's last transition from the stream's leader. From it a new owner learns
 // which transitions the old owner has already stored.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
-	if r.Deferrable { // the server reads the file even if it has its index
-		inTurn(b, r.Register.Key, fileOf(r.Known), b.readRegister, r, done)
+	if r.Deferrable {
+		b.scheduleRead(r, done)
 		return
 	}
 	b.readRegister(r, done)

@@ -9,15 +9,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// await queues a key's request for each sequence.
+// await submits a key's request for each sequence. That for 0, an empty record, needs no turn.
 func (r *sentSaves) await(s *recordScheduler, key membership.UserKey, sequences ...uint64) {
 	for _, seq := range sequences {
-		s.await(key, fileOf(seq), func(answered func()) {
+		turn := func() (streamFile, bool) { return fileOf(seq), seq > 0 }
+		s.submit(key, &recordRequest{turn: turn, send: func(answered func()) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.replaced = append(r.replaced, seq)
 			r.ended = append(r.ended, func(uint64) { answered() })
-		})
+		}})
 	}
 	synctest.Wait()
 }
@@ -28,7 +29,9 @@ func TestDeferredRequestsTakeTurnsUnlessExpedited(t *testing.T) {
 		sent.await(s, "ann", 2)
 		acknowledge := sent.want(t, 2)
 		sent.await(s, "bob", 5*indexSpan, 7*indexSpan)
-		sent.await(s, "cy", 9*indexSpan, 3*indexSpan, 9*indexSpan+1)
+		sent.await(s, "cy", 9*indexSpan)
+		sent.await(s, "dee", 3*indexSpan)
+		sent.await(s, "eve", 9*indexSpan+1)
 		sent.want(t)
 
 		s.expedite("bob")
@@ -43,9 +46,26 @@ func TestDeferredRequestsTakeTurnsUnlessExpedited(t *testing.T) {
 	})
 }
 
+func TestAUsersRequestsKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, sent := newRecordScheduler(), new(sentSaves)
+		sent.await(s, "ann", 2)
+		acknowledge := sent.want(t, 2)
+		sent.await(s, "bob", 5*indexSpan, 0, 3, 0)
+		sent.await(s, "cy", 0)
+		sent.want(t, 0)() // only cy's
+		acknowledge()
+		sent.want(t, 5*indexSpan, 0)()
+		sent.want(t, 3, 0)()
+		if s.holds("bob") {
+			t.Error("a request of bob is still waiting, want none")
+		}
+	})
+}
+
 func TestRangeNeedsNoTurnWhileItIsInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newRecordScheduler()
+		s := &newRecordScheduler().indexes
 		wantOwnTurn := func(seq uint64) {
 			t.Helper()
 			if turn, needed := s.turnFor(seq); !needed || turn != fileOf(seq) {

@@ -4,7 +4,6 @@ package compat
 
 import (
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -102,7 +101,7 @@ func describe(audience usher.AudienceKey, kind usher.TransitionType, cause usher
 }
 
 // storedDeadlines checks that the release has saved each leaver's deadlines and fired none. It returns all
-// transitions that each checkout must cause, sorted by audience, and the instant at which the idle visitor expires.
+// transitions that each checkout must cause, and the instant at which the idle visitor expires.
 func storedDeadlines(t *testing.T, conn *bus.Conn) (due map[string][]string, expiry int64) {
 	t.Helper()
 	heads := snapshotHeads(t, conn)
@@ -117,10 +116,10 @@ func storedDeadlines(t *testing.T, conn *bus.Conn) (due map[string][]string, exp
 			t.Fatalf("saved deadline of %s: got %d, want %d", key, got, want)
 		}
 		due[key] = []string{
-			describe("abandoned", usher.Entered, usher.CauseWindow, entry.At.Add(12*time.Second)),
 			describe("checking-out", usher.Entered, entry.Cause, entry.At),
 			describe("checking-out", usher.Exited, usher.CauseWindow, entry.ExpiresAt),
 			describe("hesitant", usher.Entered, usher.CauseWindow, entry.At.Add(2*time.Second)),
+			describe("abandoned", usher.Entered, usher.CauseWindow, entry.At.Add(12*time.Second)),
 		}
 	}
 	idle := heads["idle"]
@@ -131,23 +130,18 @@ func storedDeadlines(t *testing.T, conn *bus.Conn) (due map[string][]string, exp
 }
 
 // wantCheckoutTransitions checks a key's transitions that follow from its checkout, and that none was stored early.
-// Their order is guaranteed only within an audience.
 func wantCheckoutTransitions(t *testing.T, conn *bus.Conn, key string, want []string) {
 	t.Helper()
-	byAudience := make(map[usher.AudienceKey][]string)
+	var got []string
 	for _, s := range transitionsOf(t, conn, key) {
 		tr := s.transition
 		if tr.Audience == "seen" {
 			continue
 		}
-		byAudience[tr.Audience] = append(byAudience[tr.Audience], describe(tr.Audience, tr.Type, tr.Cause, tr.At))
+		got = append(got, describe(tr.Audience, tr.Type, tr.Cause, tr.At))
 		if s.stored.Before(tr.At) {
 			t.Errorf("%s in %s: got a transition at %v, want none before %v", key, tr.Audience, s.stored, tr.At)
 		}
-	}
-	var got []string
-	for _, audience := range slices.Sorted(maps.Keys(byAudience)) {
-		got = append(got, byAudience[audience]...)
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("transitions of %s: got %q, want %q", key, got, want)

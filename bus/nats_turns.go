@@ -25,7 +25,7 @@ type fileTurns struct {
 	allowed func(waiting int) int
 	// turnMax ends a turn whose requests are unanswered.
 	turnMax time.Duration
-	// pauseMax bounds the pause after a turn, which otherwise lasts half as long as the turn did.
+	// pauseMax bounds the pause after a turn, which otherwise lasts a quarter as long as the turn did.
 	pauseMax time.Duration
 
 	mu       sync.Mutex
@@ -59,7 +59,7 @@ func (t *fileTurns) takeTurns() {
 		began := time.Now()
 		t.send(requests)
 		if t.pauseMax > 0 {
-			<-time.After(min(time.Since(began)/2, t.pauseMax))
+			<-time.After(min(time.Since(began)/4, t.pauseMax))
 		}
 	}
 }

@@ -26,6 +26,8 @@ const (
 	burstMin = 96
 	// paceTimeout is how long a sender waits for the response.
 	paceTimeout = 4 * PaceWaitMax
+	// discoveryBursts is the number of bursts after which a sender that has found no node stops waiting for each.
+	discoveryBursts = 16
 	// paceRepeatsMax bounds the repetitions of the request before one burst.
 	paceRepeatsMax = 20
 	// After a request without a response, a sender is unpaced for a time that grows between these bounds.
@@ -55,6 +57,7 @@ type pacer struct {
 
 	size, sent int           // of the current burst
 	began      time.Time     // of the current burst
+	bursts     int           // that have ended
 	roundTrip  time.Duration // the fastest response
 	misses     int           // requests in a row without a response
 	resumeAt   time.Time     // no request is sent before
@@ -87,16 +90,7 @@ func (s *Sender) pace(ctx context.Context) error {
 // it fails only if ctx ends or the sender is closed.
 func (s *Sender) endBurst(ctx context.Context) error {
 	p := s.pacer
-	s.mu.Lock()
-	// Until a node has been discovered, the server may have the first release's files, which deny the request.
-	if s.closed || !s.events.discovered && !s.traits.discovered || time.Now().Before(p.resumeAt) {
-		s.mu.Unlock()
-		return nil
-	}
-	s.release(time.Now())
-	err := s.await(ctx, 0)
-	s.mu.Unlock()
-	if err != nil {
+	if ask, err := s.storeBurst(ctx); err != nil || !ask {
 		return err
 	}
 	asked := time.Now()
@@ -109,6 +103,26 @@ func (s *Sender) endBurst(ctx context.Context) error {
 	p.resize(time.Since(p.began), time.Since(asked))
 	return nil
 }
+
+// storeBurst waits until the enqueued messages are stored, and reports whether to ask the nodes then. Until a node
+// has been discovered, the server may have the first release's files, which deny the request.
+//
+// The first bursts wait even so. Otherwise thousands of messages would be on their way before a node could respond.
+func (s *Sender) storeBurst(ctx context.Context) (ask bool, err error) {
+	p := s.pacer
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.bursts++
+	withoutNodes := !s.hasDiscovered() && p.bursts > discoveryBursts
+	if s.closed || withoutNodes || time.Now().Before(p.resumeAt) {
+		return false, nil
+	}
+	s.release(time.Now())
+	err = s.await(ctx, 0)
+	return s.hasDiscovered(), err
+}
+
+func (s *Sender) hasDiscovered() bool { return s.events.discovered || s.traits.discovered }
 
 // awaitNodes waits until the nodes are ready for the next burst.
 func (s *Sender) awaitNodes(ctx context.Context) error {

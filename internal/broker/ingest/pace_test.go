@@ -55,6 +55,17 @@ func TestPacedSenderWaits(t *testing.T) {
 	f.audit(&l)
 }
 
+func TestNewPacedSenderWaitsAfterItsFirstBurst(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	s := f.sender("producer", Config{Paced: true})
+	var l load
+	f.enqueueAll(s, l.events(burstMin+1, 100))
+	if pending := s.Pending(); pending > 1 {
+		t.Errorf("got %d pending messages before any node was discovered, want only the first of the next burst", pending)
+	}
+}
+
 func TestPacedSenderRepeatsItsRequestWhileAsked(t *testing.T) {
 	t.Parallel()
 	for busy, want := range map[int64]int64{0: 1, 3: 4, 1000: paceRepeatsMax} {

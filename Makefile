@@ -133,16 +133,16 @@ test-all: test test-rest ## test and test-rest
 test-rest: ## the other unit tests and simulations, linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
 
-# The idle lane has the work without timeouts. It gets the CPU time that release-stages leaves.
+# The soak test is the longest step. The idle lane has the work without timeouts, and gets the CPU time that is left.
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | idle: race-all-build sim properties'
+	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | soak | idle: race-all-build sim properties'
 
 # The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
 .PHONY: release-stages
 release-stages:
 	@$(LANES) 'network pipeline | alerts-live mysql kubernetes other-browsers growth' \
-		'soak bench-once | compat containers systemd windows' race-all
+		'containers systemd windows bench-once | compat' race-all
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth

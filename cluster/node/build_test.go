@@ -59,7 +59,7 @@ func TestSourceVersionFollowsTheChangelog(t *testing.T) {
 		t.Fatal("the changelog links to no release")
 	}
 	want := "v" + string(latest[1])
-	if regexp.MustCompile(`(?ms)^## Unreleased.*^\* `).Match(changelog) {
+	if regexp.MustCompile(`(?s)\n## Unreleased.*\n\* `).Match(changelog) {
 		want += unreleased
 	}
 	if sourceVersion != want {

@@ -125,7 +125,7 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	if slices.Contains(r.Settings.Rows, bench.RowExits) {
 		audiences = "six audiences"
 	}
-	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified", 
+	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified",
 		count(r.Settings.Customers, "customer"), audiences)
 	term.print("")
 	const columns = "%-33s %8s %8s %10s %8s %9s %12s %24s"

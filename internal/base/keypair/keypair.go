@@ -33,30 +33,32 @@ func Load(certFile, keyFile string, log *slog.Logger) (*Files, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	pair, err := read(certFile, keyFile)
+	pair, _, err := read(certFile, keyFile) // a start has no previous pair to prefer to an incomplete chain
 	if err != nil {
 		return nil, err
 	}
 	return &Files{certFile: certFile, keyFile: keyFile, log: log, pair: pair, checked: time.Now()}, nil
 }
 
-func read(certFile, keyFile string) (*tls.Certificate, error) {
+// read loads a pair, and reports whether the certificate's file ends inside a block, which package tls ignores.
+func read(certFile, keyFile string) (_ *tls.Certificate, cutOff bool, _ error) {
 	certPEM, err := os.ReadFile(certFile)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	keyPEM, err := os.ReadFile(keyFile)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err == nil && pair.Leaf == nil { // as with GODEBUG=x509keypairleaf=0
 		pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
+		return nil, false, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 	}
-	return &pair, nil
+	cutOff = bytes.Count(certPEM, []byte("-----BEGIN ")) > bytes.Count(certPEM, []byte("-----END "))
+	return &pair, cutOff, nil
 }
 
 // Present makes a configuration present the current pair in place of its own, as a server and as a client.
@@ -84,7 +86,10 @@ func (f *Files) Current() *tls.Certificate {
 
 // reload reads the files whatever their size and time, because neither changes when their owner is corrected.
 func (f *Files) reload() {
-	pair, err := read(f.certFile, f.keyFile)
+	pair, cutOff, err := read(f.certFile, f.keyFile)
+	if cutOff {
+		err = fmt.Errorf("%s ends in the middle of a certificate", f.certFile)
+	}
 	if err != nil {
 		if err.Error() != f.failure {
 			f.log.Error("cannot reload the TLS certificate; the previous one stays in use", "err", err)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -64,7 +65,13 @@ func TestNewConnectionsGetTheLastValidPair(t *testing.T) {
 		testutil.Must(t, os.Remove(key))
 		expect("without a key", first.Leaf, 2, 0)
 
+		whole, err := os.ReadFile(cert)
+		testutil.Must(t, err)
+		testutil.Must(t, os.WriteFile(cert, slices.Concat(whole, whole[:100]), 0o600))
 		testutil.Must(t, os.Rename(newKey, key))
-		expect("with the new key", renewed, 2, 1)
+		expect("with half of a chain", first.Leaf, 3, 0)
+
+		testutil.Must(t, os.WriteFile(cert, whole, 0o600))
+		expect("with both new files", renewed, 3, 1)
 	})
 }

@@ -303,7 +303,7 @@ func describeDiscarded(d backup.Discarded, failure error, path string) string {
 
 // reportRestored names what has returned to an earlier state: write keys, accounts, secrets and destinations.
 func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
-	term.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
+	term.say("credentials are as they were in the backup: write keys and tokens of any scope revoked since then work again, and so do removed accounts and old passwords")
 	if keys, err := conn.WriteKeys().List(ctx); err == nil {
 		for i := range keys {
 			term.say("  write key  %s", oneLine(keys[i].Name))

@@ -7,7 +7,7 @@ import (
 )
 
 // publisher stores each transition exactly once, although replays and concurrent owners derive it
-// many times.
+// many times. The rules are those of docs/internals/protocol.md.
 //
 // A user has one membership record per audience: a subject in TRANSITIONS. A transition's position
 // follows from the log alone, so every owner derives the same one (rule 1). Then:

@@ -44,7 +44,7 @@ func (s *mailShop) run(args ...string) string {
 // identify sends a page's identify call.
 func (s *mailShop) identify(key, user, members string) {
 	s.t.Helper()
-	exchange(s.t, s.err.await(s.t, `events +(\S+)`)[1]+"/v1/identify?writeKey="+key, fmt.Sprintf(`{"userId": %q, %s}`, user, members))
+	exchange(s.t, s.err.await(s.t, `events +(http\S+)`)[1]+"/v1/identify?writeKey="+key, fmt.Sprintf(`{"userId": %q, %s}`, user, members))
 }
 
 func (s *mailShop) connect() *nats.Conn {

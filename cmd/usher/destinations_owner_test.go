@@ -100,7 +100,7 @@ func TestTriggersReachOwners(t *testing.T) {
 `), "--key", "id", "--state", t.TempDir())
 	key := strings.TrimSpace(run("keys", "create", "shop", "--public"))
 	browser := func(event string) string {
-		return exchange(t, i.err.await(t, `events +(\S+)`)[1]+"/v1/batch?writeKey="+key, "["+event+"]")
+		return exchange(t, i.err.await(t, `events +(http\S+)`)[1]+"/v1/batch?writeKey="+key, "["+event+"]")
 	}
 	run("apply", write(t, "reviews.yaml", fmt.Sprintf(reviewsText, mail.URL)))
 	run("destinations", "pause", "review-mail")

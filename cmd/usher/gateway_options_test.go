@@ -40,14 +40,14 @@ func TestKeyOptionsAndGatewayMetrics(t *testing.T) {
 	i := serveForTest(t, "--gateway", "127.0.0.1:0", "--gateway-notice", "0", "--gateway-public-url", "https://shop.example/usher")
 	g := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--notice", "0",
 		"--metrics", "127.0.0.1:0", "--public-url", "https://shop.example/usher")
-	standalone := g.err.await(t, `events +(\S+)\n +metrics +(\S+)\n`)
+	standalone := g.err.await(t, `events +(http\S+)\n +metrics +(\S+)\n`)
 	out, _ := mustRun(t, "keys", "create", "shop", "--public", "--rate", "1000", "--require-consent", "Ads", "--nats", i.url)
 	key := strings.TrimSpace(out)
 	mustRun(t, "keys", "update", "shop", "--server-only", "Order *", "--require-consent", "", "--nats", i.url)
 	if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "1000 events/s  --server-only \"Order *\"\n") {
 		t.Errorf("keys list: got %s", out)
 	}
-	for events, metrics := range map[string]string{i.err.await(t, `events +(\S+)`)[1]: i.http + "/metrics", standalone[1]: standalone[2]} {
+	for events, metrics := range map[string]string{i.err.await(t, `events +(http\S+)`)[1]: i.http + "/metrics", standalone[1]: standalone[2]} {
 		exchange(t, events+"/v1/batch?writeKey="+key, `[{"event": "Seen", "userId": "u"}, {"event": "Order Completed", "userId": "u"}]`)
 		exchange(t, events+"/v1/track?writeKey=wrong", `{}`)
 		got := exchange(t, metrics, "")

@@ -15,7 +15,7 @@ func TestGatewayHealth(t *testing.T) {
 	data := t.TempDir()
 	i := serveOn(t, data)
 	g := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--any-key", "--notice", "0")
-	address := g.err.await(t, `events +(\S+)`)[1]
+	address := g.err.await(t, `events +(http\S+)`)[1]
 	check := func(status int, says string) {
 		t.Helper()
 		for _, path := range []string{"/healthz", "/readyz"} {

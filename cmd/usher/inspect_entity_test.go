@@ -109,7 +109,7 @@ func checkAccountLookups(t *testing.T, i *installation) {
 func checkAccountsInBrowsers(t *testing.T, i *installation) {
 	out, _ := mustRun(t, "keys", "create", "shop", "--public", "--nats", i.url)
 	post := func(path, body string) string {
-		return exchange(t, i.err.await(t, `events +(\S+)`)[1]+path+"?writeKey="+strings.TrimSpace(out), body)
+		return exchange(t, i.err.await(t, `events +(http\S+)`)[1]+path+"?writeKey="+strings.TrimSpace(out), body)
 	}
 	if got := post("/v1/identify", `{"userId": "account:acme", "traits": {"seats": 1}}`); !strings.Contains(got, "reserved_key") {
 		t.Errorf("a public key sent as an account: %s", got)

@@ -56,7 +56,7 @@ func TestPlaceholderRevision(t *testing.T) {
 		out, _ := mustRun(t, append(args, "--nats", i.url)...)
 		return out
 	}
-	gateway := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--notice", "0", "--any-key").err.await(t, `events +(\S+)`)[1] + "/v1/track"
+	gateway := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--notice", "0", "--any-key").err.await(t, `events +(http\S+)`)[1] + "/v1/track"
 	on("apply", write(t, "cart.yaml", cartText))
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
 	exchange(t, gateway, `{"event": "Product Added", "userId": "guest", "anonymousId": "a1"}`)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -127,6 +128,11 @@ func (k *keyAudit) expire(at int64) {
 		}
 	}
 	next := k.recreate(k.cfg, k.rules, at, 0)
+	for _, ranges := range next.uncertainties { // an uncertain member may have this exit too
+		if until := ranges[len(ranges)-1].until; until != nil && *until == (membership.Position{At: at}) {
+			until.Order = math.MaxInt
+		}
+	}
 	next.now, next.position, next.refused = at, k.position, k.refused
 	next.stranded = k.stranded
 	*k = *next

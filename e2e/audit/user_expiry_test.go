@@ -65,3 +65,18 @@ func TestReportedExpiryIsBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestUncertainRangeEndsAfterTheExitOfAnExpiry(t *testing.T) {
+	t.Parallel()
+	const expiry = 5000
+	k := newKeyAudit("a", &Config{}, &ruleSet{})
+	k.uncertainties["doubtful"] = []uncertainty{{from: membership.Position{At: 1000}}}
+	k.expire(expiry)
+	for position, want := range map[membership.Position]bool{
+		{At: expiry}: true, {At: expiry, Order: 3}: true, {At: expiry, Seq: 1}: false, {At: expiry + 1}: false,
+	} {
+		if got := k.uncertainties["doubtful"][0].covers(position); got != want {
+			t.Errorf("position %v: got uncertain %t, want %t", position, got, want)
+		}
+	}
+}

@@ -10,10 +10,10 @@ import (
 
 // For a compare-and-set, the server needs the index of the file that holds the record's last message. It keeps an
 // index for two minutes after its last use. Building one takes tens of milliseconds, in which TRANSITIONS stores
-// nothing. So deferrable requests for such records take turns, and a live transition waits for one file at most.
+// nothing. So deferrable requests for such records take turns, and a live transition seldom waits for two files.
 
 const (
-	// indexSpan is the range of sequences that count as one file. A file has about 7,000 small transitions.
+	// indexSpan is the range of sequences that count as one file. A file of small transitions has several.
 	indexSpan = 2048
 	// A range may lie in two files, so its first use does not prove that all of it is indexed. Until it has been used
 	// usesMin times, its requests share turns with those of other such ranges, sharedTurnMax at a time.
@@ -28,8 +28,8 @@ const (
 
 var _ partition.DeferringBus = (*Bus)(nil)
 
-// recordScheduler orders a node's requests for membership records. Those of one user keep their order, so a user who
-// moves from an old audience to a new one still exits first. It is safe for concurrent use.
+// recordScheduler orders a node's requests for membership records. Those of one user keep the order in which the
+// partition made them, also across audiences. It is safe for concurrent use.
 type recordScheduler struct {
 	turns   fileTurns
 	indexes indexTracker

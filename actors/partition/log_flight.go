@@ -166,7 +166,8 @@ const (
 )
 
 // deadlinesMin is how many deadlines a message fires even without capacity, so that a
-// backlog of events delays deadlines but cannot starve them.
+// backlog of events delays deadlines but cannot starve them. Visitors come first, and the others also
+// wait while the publisher is crowded.
 const deadlinesMin = 2
 
 // pendingMax is the amount of pending work at which reading pauses.

@@ -7,7 +7,7 @@ import (
 
 // To check an old membership record, NATS reads a whole file, and stores no transition meanwhile. So the bus may
 // let such requests take turns if nobody is waiting for their result. The machine marks those as deferrable: the
-// ones that a trait update, an import, a rule change or a deadline causes for a user who is not on the site.
+// ones that an import or a rule change causes, and those of a trait update or a deadline unless the user is a visitor.
 //
 // A deferred request is only a slow one, so rules 4 and 6 hold as ever. It keeps its user in memory and its message
 // in flight, and therefore the jobs that cause such requests wait while there are many: see [publisher.crowded].

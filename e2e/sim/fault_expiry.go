@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -33,9 +34,7 @@ func (w *world) userConfig() session.Config {
 
 // noteStep records whether a step found an existing state, and when a visitor expired.
 func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out session.Output) {
-	if out.Expired != 0 && !slices.Contains(w.expired[key], out.Expired) {
-		w.expired[key] = append(w.expired[key], out.Expired)
-	}
+	w.noteExpiry(key, out.Expired)
 	if out.Anew {
 		w.resets[key] = append(w.resets[key], in.At)
 	}
@@ -67,19 +66,29 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	}
 }
 
+// noteExpiry records when a visitor expired, unless at is 0. It reports whether that is new to the auditor.
+func (w *world) noteExpiry(key membership.UserKey, at int64) bool {
+	if at == 0 || slices.Contains(w.expired[key], at) {
+		return false
+	}
+	w.expired[key] = append(w.expired[key], at)
+	return true
+}
+
 // purgeIdleKeys removes the snapshots of idle keys. It skips a partition with an owner so far behind that it
 // has yet to read their messages, which docs/internals/architecture.md rules out.
 func (w *world) purgeIdleKeys() {
 	for p := range partitions {
 		if w.cfg.Loss == LoseNothing && !w.behind(p) {
-			w.countBlankSnapshots(p)
+			w.notePurge(p)
 			w.faults["snapshot of a silent key removed"] += w.bus.ForgetKeys(p, idleRetention)
 		}
 	}
 }
 
-// countBlankSnapshots counts the snapshots that a purge of p removes only because their visitors were blank.
-func (w *world) countBlankSnapshots(p int) {
+// notePurge records the expiries of the snapshots that a purge of p is about to remove. It counts those that go only
+// because their visitors were blank.
+func (w *world) notePurge(p int) {
 	checkpoint := w.storedCheckpoint(p)
 	for _, key := range w.keys() {
 		w.bus.ReadSnapshot(p, partition.ReadSnapshot{Key: membership.UserKey(key)}, func(in partition.SnapshotRead) {
@@ -87,12 +96,29 @@ func (w *world) countBlankSnapshots(p int) {
 			if err != nil || !partition.Forgettable(in.Data, &checkpoint, idleRetention) {
 				return
 			}
+			if w.noteExpiry(in.Key, w.omittedExpiry(in.Key, snapshot, &checkpoint)) {
+				w.faults["expiry known only from a purged snapshot"]++
+			}
 			b, err := session.DecodeBaseline(in.Key, snapshot.State, w.userConfig())
 			if err == nil && b.Known && w.expiresEarly(snapshot.Revision, checkpoint.LogTime-b.Heard) {
 				w.faults["snapshot of a blank visitor removed"]++
 			}
 		})
 	}
+}
+
+// omittedExpiry returns when a stored visitor expired, if that was by a checkpoint, and otherwise 0. An expiry without
+// an output gets no tick (rule 11b), so no step reports it once the snapshot is gone.
+func (w *world) omittedExpiry(key membership.UserKey, stored *partition.Snapshot, by *partition.Checkpoint) int64 {
+	s, err := session.Decode(key, stored.State, w.ruleSet(stored.Revision, stored.Evaluation), w.userConfig())
+	if err != nil {
+		return 0 // a fault has damaged it
+	}
+	out, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TickInput, At: by.LogTime, Seq: by.Seq})
+	if err != nil {
+		panic(fmt.Sprintf("sim: tick of %q: %v", key, err))
+	}
+	return out.Expired
 }
 
 // expiresEarly reports whether only a blank visitor can expire after so many milliseconds of silence.

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, type Page, test } from '@playwright/test'
 import axe from 'axe-core'
-import { inspector } from './accessible'
+import { accessible, inspector } from './accessible'
 import { added, bigCart, Node, publish } from './node'
 import { watchInteractions } from './pace'
 import { Program } from './program'
@@ -331,7 +331,7 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
   await using node = await new Node().start('--partitions', '8')
   node.apply(bigCart)
   node.run('publish', 'u_1', added)
-  const views = { '#/': 'Live transitions', '#/people/u_1': 'Why', '#/people': 'Search', '#/audiences/big-cart': 'Members', '#/audiences': 'Big cart', '#/edit/big-cart': 'Members', '#/edit': 'New audience', '#/events': 'Product Added', '#/installation': 'Rebalances and failovers' }
+  const views = { '#/': 'Live transitions', '#/people/u_1': 'Why', '#/people': 'Search', '#/audiences/big-cart': 'Members', '#/audiences': 'Big cart', '#/edit/big-cart': 'Members', '#/edit': 'New audience', '#/events': 'Product Added', '#/installation': '1 node serves' }
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
     for (const width of [1440, 390]) {
@@ -346,6 +346,14 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
       }
     }
   }
+})
+
+test('the Cluster page has a heading before the status arrives', async ({ page }) => {
+  await using node = await new Node().start()
+  await page.route('**/console/v1/status', () => {}) // never responds
+  await page.goto(node.console + '#/installation')
+  await expect(page.getByRole('button', { name: 'Check again' })).toBeEnabled()
+  await accessible(page)
 })
 
 test('the Audiences tab shows scopes, entities and caps', async ({ page }) => {

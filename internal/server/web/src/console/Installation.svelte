@@ -76,8 +76,9 @@
   {#if rejected.length}
     <p class="trouble">Rejected events: {rejected.map(([reason, n]) => `${unusable(reason)} (${number(n)})`).join(', ')}. See <a href="#/events">Events</a> for recent examples, or read the REJECTED stream.</p>
   {/if}
-{:else if !trouble}
-  <Loading />
+{:else}
+  <h1 class="unseen">Cluster</h1>
+  {#if !trouble}<Loading />{/if}
 {/if}
 {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
 {#if status}

@@ -53,3 +53,49 @@ func TestLookupsOfIdleAndUnknownKeysEvictAndSaveNobody(t *testing.T) {
 		lookUp(keys[0], 0)
 	})
 }
+
+func TestLookupsOfStoredUsersTakeOnlySpareRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = 32
+		b := newTestBus(t, 1, toggle)
+		c := config(b, 1)
+		c.SessionsMax = room
+		n := begin(t, c)
+		defer drain(t, n)
+		keys := userKeys(5 * room)
+		visitors, later, stored := keys[:room/2], keys[room/2:room/2+2], keys[room:]
+		for _, key := range keys {
+			b.setTrait(t, key, true)
+		}
+		visit := func(keys []membership.UserKey) {
+			for _, key := range keys {
+				b.event(t, key, "Seen")
+			}
+			pass(2 * time.Hour)
+		}
+		lookUp := func(who string, keys []membership.UserKey, wantReads int) {
+			t.Helper()
+			before := n.Status().Total.Loads
+			for _, key := range keys {
+				if p, err := n.Profile(t.Context(), key, false); err != nil || len(p.Memberships) != 1 {
+					t.Fatalf("%s: got %+v, %v, want one membership", key, p, err)
+				}
+				synctest.Wait()
+			}
+			pass(time.Minute)
+			after := n.Status().Total
+			if reads := int(after.Loads - before); reads != wantReads || after.Sessions > room {
+				t.Errorf("%s: got %d reads and %d users in memory, want %d and at most %d", who, reads, after.Sessions, wantReads, room)
+			}
+		}
+
+		visit(visitors)
+		few, many := stored[:room/2], stored[room/2:]
+		lookUp("a few stored users", few, len(few))
+		lookUp("the same again", few, 0)
+		visit(later) // the cache is full
+		lookUp("more than the cache holds", many, len(many))
+		lookUp("the first visitors", visitors, 0)
+		lookUp("the later visitors", later, 0)
+	})
+}

@@ -17,8 +17,9 @@ import (
 // snapshot. Every input goes through deliver, which creates the entry on demand and holds the input
 // while the actor cannot take it, so one slow user delays no other.
 //
-// Only visitors are cached. Any other user, loaded for a trait update, an import, a deadline or a rule change,
-// waits in the short list transient until it is saved and dropped. So bulk work evicts no visitor.
+// The cache is for visitors. Any other user, loaded for a trait update, an import, a deadline or a rule change,
+// waits in the short list transient until it is saved and dropped. So bulk work evicts no visitor, and neither do
+// queries, whose users stay packed only while visitors leave room.
 //
 // Invariants: a key with an entry is in packed only while it is passivating. The two lists hold the active
 // entries that are being neither evicted nor erased.
@@ -26,9 +27,9 @@ type userCache struct {
 	m *Machine
 
 	entries   map[membership.UserKey]*entry
-	visitors  entryList       // users who had a live event or a query, least recently used first
+	visitors  entryList       // users who had a live event, least recently used first
 	transient entryList       // all other users, in the same order
-	packed    packedSnapshots // of passivated visitors
+	packed    packedSnapshots // of passivated visitors, and of users who were looked up
 
 	held     int // inputs and queries held by all entries
 	loading  int // entries that are not yet active

@@ -28,7 +28,8 @@ type entry struct {
 	reconcile    reconcilePhase
 	missedChange bool // the loaded snapshot is not valid under sweptTo: its successor was lost
 
-	visitor   bool     // had a live event or a query; see userCache
+	visitor   bool     // had a live event; see userCache
+	promoted  bool     // its deadline is among the visitors'; see timerIndex
 	evicting  bool     // passivate as soon as it is saved
 	dirty     bool     // stepped since the last capture
 	queued    bool     // in checkpointer.dirty
@@ -53,7 +54,7 @@ type entry struct {
 	upgradeTo      *rules.RuleSet // replaces the rule set that decoded the snapshot; nil once it is sent to the actor
 	writing        *Snapshot      // captured, being written
 	encoded        []byte         // the stored snapshot, for packing; nil once the state differs
-	packedIn       int            // ID of the generation that it was unpacked from; 0 if none
+	packedIn       int            // ID of the generation that takes it, unless it is a visitor; 0 if none
 	used           int64          // wall clock at the last input
 
 	behind    []*change   // deferred rule changes, which precede all held inputs

@@ -93,8 +93,7 @@ func (uc *userCache) activate(e *entry, s *Snapshot) {
 		e.loaded = s
 		return
 	}
-	transient := !e.visitor || e.holdsOnlyQueries()
-	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set, Transient: transient})
+	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set, Transient: !e.visitor})
 	e.phase = activating
 	e.loaded = s
 	if s.State == nil { // an empty state needs no decoding, so Activate has no response

@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 
 	"github.com/klauspost/compress/s2"
 
@@ -57,9 +58,15 @@ type packedSnapshots struct {
 	scratch     []byte // for a compressed snapshot
 	joined      []byte // for a key and its record
 
+	// spare has the users who were only looked up. It is dropped before any other generation.
+	spare generation
+
 	// taken is the last snapshot that was removed. After a look-up it returns unchanged, and is not compressed again.
 	taken takenSnapshot
 }
+
+// spareID is the ID of the generation [packedSnapshots.spare].
+const spareID = -1
 
 // takenSnapshot is a snapshot with the record that it had in a generation.
 type takenSnapshot struct {
@@ -105,12 +112,34 @@ func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint
 // youngest returns the ID of the youngest generation. IDs count up from 1.
 func (p *packedSnapshots) youngest() int { return p.aged + len(p.generations) }
 
+// all returns the generations with their IDs.
+func (p *packedSnapshots) all() iter.Seq2[int, *generation] {
+	return func(yield func(int, *generation) bool) {
+		for i := range p.generations {
+			if !yield(p.youngest()-i, &p.generations[i]) {
+				return
+			}
+		}
+		yield(spareID, &p.spare)
+	}
+}
+
+// find returns the generation with an ID, or nil if that was dropped.
+func (p *packedSnapshots) find(wanted int) *generation {
+	for id, g := range p.all() {
+		if id == wanted {
+			return g
+		}
+	}
+	return nil
+}
+
 // addTo packs a snapshot in the generation with an ID, unless that was dropped.
 func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, revision uint64) {
-	if id <= p.aged {
+	g := p.find(id)
+	if g == nil {
 		return
 	}
-	g := &p.generations[p.youngest()-id]
 	if g.records == nil {
 		g.records = make(map[membership.UserKey]string)
 	}
@@ -140,8 +169,8 @@ func (p *packedSnapshots) appendRecord(record []byte, g *generation, data []byte
 
 // has reports whether a key has a packed snapshot.
 func (p *packedSnapshots) has(key membership.UserKey) bool {
-	for i := range p.generations {
-		if _, ok := p.generations[i].records[key]; ok {
+	for _, g := range p.all() {
+		if _, ok := g.records[key]; ok {
 			return true
 		}
 	}
@@ -150,8 +179,7 @@ func (p *packedSnapshots) has(key membership.UserKey) bool {
 
 // take removes and returns a key's snapshot, its storage revision and its generation's ID, or nil.
 func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64, id int) {
-	for i := range p.generations {
-		g := &p.generations[i]
+	for id, g := range p.all() {
 		record, ok := g.records[key]
 		if !ok {
 			continue
@@ -164,14 +192,17 @@ func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision ui
 		if head&1 != 0 {
 			data, _ = g.dict.Decode(nil, data) // on failure, the snapshot is read from storage
 		}
-		p.taken = takenSnapshot{id: p.youngest() - i, data: data, revision: head >> 1, record: record}
+		p.taken = takenSnapshot{id: id, data: data, revision: head >> 1, record: record}
 		return data, p.taken.revision, p.taken.id
 	}
 	return nil, 0, 0
 }
 
-// fit drops the oldest generations until at most room snapshots remain.
+// fit drops the spare generation, and then the oldest ones, until at most room snapshots remain.
 func (p *packedSnapshots) fit(room int) {
+	if p.len > room {
+		p.dropSpare()
+	}
 	for p.len > 0 && p.len > room {
 		p.age()
 	}
@@ -182,8 +213,16 @@ func (p *packedSnapshots) ageDaily(now int64) {
 	const day = 24 * 60 * 60 * 1000
 	if now/day != p.day {
 		p.day = now / day
+		p.dropSpare()
 		p.age()
 	}
+}
+
+// dropSpare empties the spare generation.
+func (p *packedSnapshots) dropSpare() {
+	p.len -= len(p.spare.records)
+	p.spare = generation{}
+	p.taken = takenSnapshot{} // its record may need the dropped dictionary
 }
 
 // age drops the oldest generation, and starts an empty one.

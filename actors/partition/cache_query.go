@@ -1,21 +1,17 @@
 package partition
 
-import "slices"
-
 // onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
 // state would be stale.
 //
-// A query makes its user a visitor, unless it finds them packed. They then return to their generation: in the
-// youngest they would count a second time, and push other visitors out.
+// A query evicts no visitor. A packed user returns to their generation, and a stored one takes only spare room.
 func (uc *userCache) onQuery(in Query) {
 	if !uc.m.answersQueries() {
 		uc.m.emit(Inspect{ID: in.ID, Unavailable: true})
 		return
 	}
 	e := uc.entry(in.Key)
-	wasPacked := e.starting() && e.packedIn != 0
-	if !e.visitor && !in.Background && !wasPacked {
-		uc.markVisitor(e)
+	if e.packedIn == 0 && !in.Background {
+		e.packedIn = spareID
 	}
 	uc.m.publisher.expedite(e)
 	if e.takesNewInput() {
@@ -23,11 +19,6 @@ func (uc *userCache) onQuery(in Query) {
 		return
 	}
 	uc.hold(e, heldInput{isQuery: true, query: in.ID})
-}
-
-// holdsOnlyQueries reports whether no input waits for the user.
-func (e *entry) holdsOnlyQueries() bool {
-	return !slices.ContainsFunc(e.held, func(h heldInput) bool { return !h.isQuery })
 }
 
 // inspect passes a query to the user's actor, with the user's erasures and membership records.

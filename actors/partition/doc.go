@@ -62,10 +62,10 @@
 //
 // # Memory
 //
-// A live event, its copy or a lookup makes a user a visitor. A saved one is compressed after 10 idle seconds; the latest
-// 2,048 per partition after an hour. A lookup reads a compressed user without an actor, and leaves their place in the
-// cache as it was. A user who is loaded for anything else (a trait update, an import, an event with
-// context.active false, a deadline, an edit) is transient: stepped without an actor, saved and dropped. A
+// A live event or its copy makes a user a visitor. A saved one is compressed after 10 idle seconds; the latest
+// 2,048 per partition after an hour. A lookup starts no actor: a compressed user keeps their place in the cache, and a
+// stored one stays only while visitors leave room. A user who is loaded for anything else (a trait update, an import,
+// an event with context.active false, a deadline, an edit) is transient: stepped without an actor, saved and dropped. A
 // partition holds up to 1,024 of them beside its visitors. The indexes of members and timers are sorted blocks
 // of packed keys, which the garbage collector need not scan.
 //

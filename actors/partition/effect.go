@@ -68,7 +68,7 @@ type Activate struct {
 	State []byte
 	Trail []byte // as in [Snapshot]
 	Rules *rules.RuleSet
-	// Transient says that the user will be passivated soon: they are no visitor, or only queries wait for them.
+	// Transient says that the user is no visitor, and will be passivated soon unless they become one.
 	Transient bool
 }
 
@@ -76,7 +76,7 @@ type Activate struct {
 type Deliver struct {
 	Key       membership.UserKey
 	Input     rules.Input
-	Transient bool // the user is no visitor
+	Transient bool // as in [Activate]
 }
 
 // Capture asks for a user's encoded state and, optionally, memberships: [Captured].

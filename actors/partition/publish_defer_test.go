@@ -89,12 +89,16 @@ func TestLiveInputReleasesItsKeysTransitions(t *testing.T) {
 func TestVisitorsDeadlinePassesThoseOfOldMembers(t *testing.T) {
 	t.Parallel()
 	const share = 256
+	passivation := []string{
+		"resize sessions=1", "event key=bob seq=2 at=1500", "snapshot key=bob data=none", "stepped key=bob",
+		"captured key=ann at=1500 seq=1 next=2500", "checkpoint", "saved key=ann stored revision=2", "passivated key=ann",
+	}
+	reload := []string{"snapshot key=ann data=saved revision=2", "activated key=ann", "passivated key=ann"}
 	for name, leave := range map[string][]string{
-		"active": nil,
-		"passivated": {
-			"resize sessions=1", "event key=bob seq=2 at=1500", "snapshot key=bob data=none", "stepped key=bob",
-			"captured key=ann at=1500 seq=1 next=2500", "checkpoint", "saved key=ann stored revision=2", "passivated key=ann",
-		},
+		"active":                nil,
+		"passivated":            passivation,
+		"looked up":             slices.Concat(passivation, []string{"query key=ann id=1"}, reload),
+		"read by a destination": slices.Concat(passivation, []string{"query key=ann id=1 background=true"}, reload),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -128,5 +132,23 @@ func TestVisitorsDeadlinePassesThoseOfOldMembers(t *testing.T) {
 				t.Errorf("got %q, want a load only of a passivated visitor", got)
 			}
 		})
+	}
+}
+
+func TestPassivatedVisitorsSecondDeadlineIsNotDeferred(t *testing.T) {
+	t.Parallel()
+	d := newDeferring(t, "sessions=1")
+	for _, line := range []string{
+		"event key=ann seq=1 at=1500", "snapshot key=ann data=none", "stepped key=ann next=1800",
+		"event key=bob seq=2 at=1500", "snapshot key=bob data=none", "stepped key=bob",
+		"captured key=ann at=1500 seq=1 next=1800", "checkpoint", "saved key=ann stored revision=2", "passivated key=ann",
+		"tick seq=3 at=1800 for=1800",
+		"snapshot key=ann at=1500 seq=1 revision=2 audience=vip register=7 n=1 kind=entered", "activated key=ann",
+		"stepped key=ann next=2000", "tick seq=4 at=2000 for=2000",
+	} {
+		d.do("%s", line)
+	}
+	if d.exit("ann") {
+		t.Error("got a deferrable exit, want an urgent one")
 	}
 }

@@ -37,7 +37,9 @@ func (tm *timers) fireDue(f *flight) {
 			break
 		}
 		tm.m.cache.deliver(key, tick, f)
-		tm.m.publisher.expedite(tm.m.cache.entries[key])
+		e := tm.m.cache.entries[key]
+		tm.promote(e)
+		tm.m.publisher.expedite(e)
 		left--
 	}
 	for ; left > 0 && !tm.m.publisher.crowded(); left-- {

@@ -7,6 +7,8 @@ import (
 
 // timerIndex holds the next deadline of every key of the partition. Visitors' deadlines are apart from the others,
 // so that they need not wait when those of many stored users fall due together. No key is in both.
+//
+// A passivated visitor is loaded as a transient user for anything but a live event. Their deadlines stay the visitors'.
 type timerIndex struct {
 	visitors deadlines
 	others   deadlines
@@ -26,7 +28,7 @@ func (x *timerIndex) len() int { return x.visitors.len() + x.others.len() }
 
 // activeOf returns the heap that holds an entry's deadline.
 func (x *timerIndex) activeOf(e *entry) *keyindex.Timers[*entry] {
-	if e.visitor {
+	if e.promoted {
 		return &x.visitors.active
 	}
 	return &x.others.active
@@ -42,7 +44,9 @@ func (x *timerIndex) idleOf(key membership.UserKey) *keyindex.Queue {
 
 // attach moves the deadline of a key to its new entry.
 func (x *timerIndex) attach(e *entry) {
-	if at, ok := x.idleOf(e.key).Delete(string(e.key)); ok {
+	idle := x.idleOf(e.key)
+	if at, ok := idle.Delete(string(e.key)); ok {
+		e.promoted = idle == &x.visitors.idle
 		x.set(e, at)
 	}
 }
@@ -50,15 +54,19 @@ func (x *timerIndex) attach(e *entry) {
 // detach keeps the deadline of an entry that is dropped. It remains a visitor's if the visit may last that long.
 func (x *timerIndex) detach(e *entry) {
 	at := x.activeOf(e).Remove(&e.timer)
-	if e.visitor && at < e.used+keptIdleMax {
+	if e.promoted && at < e.used+keptIdleMax {
 		x.visitors.idle.Set(string(e.key), at)
 		return
 	}
 	x.idleAtLatest(e.key, at)
 }
 
-// promote moves the deadline of an entry that has just become a visitor.
-func (x *timerIndex) promote(e *entry) { x.set(e, x.others.active.Remove(&e.timer)) }
+// promote puts an entry's deadlines among the visitors'.
+func (x *timerIndex) promote(e *entry) {
+	at := x.activeOf(e).Remove(&e.timer)
+	e.promoted = true
+	x.set(e, at)
+}
 
 // set gives the entry's next deadline.
 func (x *timerIndex) set(e *entry, at int64) { x.activeOf(e).Set(e, &e.timer, at) }

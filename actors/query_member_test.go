@@ -132,3 +132,47 @@ func TestUpgradingNodeServesBeforeItIsReady(t *testing.T) {
 		want("after a drain", false, false)
 	})
 }
+
+// slowLoadBus also holds back the reads of single snapshots, until load is closed.
+type slowLoadBus struct {
+	slowScanBus
+	load chan struct{}
+}
+
+func (b *slowLoadBus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
+	go func() {
+		<-b.load
+		b.testBus.ReadSnapshot(p, r, done)
+	}()
+}
+
+func TestMemberWhoLoadsDuringTheScanIsInTheIndex(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestBus(t, 1, toggle)
+		n := begin(t, config(b, 1))
+		b.setTrait(t, "ann", true)
+		synctest.Wait()
+		drain(t, n)
+
+		slow := &slowLoadBus{slowScanBus: slowScanBus{testBus: b, scan: make(chan struct{})}, load: make(chan struct{})}
+		n, err := Start(t.Context(), config(slow, 1))
+		testutil.Must(t, err)
+		defer drain(t, n)
+		wantMember := func(when string, want bool) {
+			t.Helper()
+			synctest.Wait()
+			if since, err := n.Member("switched-on", "ann"); err != nil || (since != 0) != want {
+				t.Errorf("%s: got an entry at %d, %v, want a member: %t", when, since, err, want)
+			}
+		}
+		synctest.Wait()
+		b.setTrait(t, "ann", false)
+		synctest.Wait()
+		close(slow.scan)
+		pass(time.Second)
+		wantMember("while she loads", true)
+		close(slow.load)
+		wantMember("after her exit", false)
+	})
+}

@@ -36,8 +36,11 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		h := &in.Heads[i]
 		sc.saved.add(h.Key)
 		_, erased := sc.erased[h.Key]
+		e := sc.m.cache.entries[h.Key]
 		switch {
-		case erased || sc.m.cache.entries[h.Key] != nil || sc.m.eraser.loadIfErased(h):
+		case erased || sc.m.eraser.loadIfErased(h):
+		case e != nil:
+			sc.reportIfLoading(e, h)
 		case h.Unusable && !sc.m.without(RuleRebuild):
 			sc.m.cache.entry(h.Key) // the rebuild finds its deadline
 		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:
@@ -51,6 +54,18 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		sc.saved.complete = in.All
 		sc.saved.scanEnded(sc.m.now)
 		sc.takeoverScan, sc.erased, sc.loaded = 0, nil, keyindex.Map{}
+	}
+}
+
+// reportIfLoading reports the scanned memberships of a user whose load is unfinished. The load reports them too, but
+// may end after the scan, when the members count as complete.
+func (sc *scanner) reportIfLoading(e *entry, h *SnapshotHead) {
+	unfinished := e.phase == loading || e.phase == activating
+	if !unfinished || h.Unusable {
+		return
+	}
+	if _, erased := sc.m.eraser.erasedSince(h.Key, h.Applied, sc.m.log.read.seq); !erased {
+		sc.reportMembers(h)
 	}
 }
 

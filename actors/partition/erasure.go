@@ -194,7 +194,7 @@ func (er *eraser) addTo(c *Checkpoint, at logPos) {
 		if x.phase == unnamed {
 			continue
 		}
-		er.m.publisher.forgetLast(x.key)
+		er.m.publisher.clearLast(x.key)
 		c.Erasing = append(c.Erasing, x.erase())
 	}
 	for _, key := range er.log.keys() {

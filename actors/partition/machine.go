@@ -112,6 +112,8 @@ func (m *Machine) apply(in Input) {
 		m.log.onMessage(*in)
 	case SnapshotRead:
 		m.cache.onSnapshotRead(in)
+	case Activated:
+		m.cache.onActivated(in)
 	case *Stepped:
 		m.cache.onStepped(in)
 

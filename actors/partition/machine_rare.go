@@ -31,8 +31,6 @@ func (m *Machine) applyRare(in Input) {
 		m.backfiller.onResponse(in)
 	case Recalled:
 		m.backfiller.onRecalled(in)
-	case Activated:
-		m.cache.onActivated(in)
 	case Rested:
 		m.backfiller.onRested()
 		m.sweeper.onRested()

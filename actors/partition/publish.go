@@ -38,10 +38,7 @@ type publisher struct {
 
 // publish queues a transition on its membership record. The transition holds f until it is stored or skipped.
 func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
-	if pb.m.without(RulePosition) && f != nil {
-		t.Position.At = f.at.logTime
-		t.Position.Seq = f.at.seq
-	}
+	pb.misplaceInSimulation(t, f)
 	if t.Cause == membership.CauseMerge { // also that of a deadline, when a merge has timed out
 		pb.expedite(e)
 	}
@@ -256,10 +253,18 @@ func (pb *publisher) restoreRecords(e *entry, s *Snapshot) {
 	}
 }
 
-// forgetLast keeps checkpoints from naming a transition of a key that is being erased, which the
+// clearLast keeps checkpoints from naming a transition of a key that is being erased, which the
 // next owner would take for a lost tail.
-func (pb *publisher) forgetLast(key membership.UserKey) {
+func (pb *publisher) clearLast(key membership.UserKey) {
 	if pb.last.Register.Key == key {
 		pb.last = StoredTransition{}
+	}
+}
+
+// misplaceInSimulation breaks rule 1 if the simulation has disabled it.
+func (pb *publisher) misplaceInSimulation(t *membership.Transition, f *flight) {
+	if pb.m.without(RulePosition) && f != nil {
+		t.Position.At = f.at.logTime
+		t.Position.Seq = f.at.seq
 	}
 }

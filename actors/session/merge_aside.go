@@ -78,9 +78,9 @@ func (st *step) setAside(t *rules.Transfer) {
 	st.joinAside(t.From)
 }
 
-// confirmSignIns records the merges of a server's call that the user has just counted, and evaluates the user on the
+// confirmMerges records the merges of a server's call that the user has just counted, and evaluates the user on the
 // traits that those release.
-func (st *step) confirmSignIns(e *rules.Event, eventTime int64) {
+func (st *step) confirmMerges(e *rules.Event, eventTime int64) {
 	st.expireAside()
 	if e.Public || !st.s.setsAside() {
 		return

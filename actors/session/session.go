@@ -40,7 +40,7 @@ type header struct {
 	at  int64
 	seq uint64
 
-	lastMessageAt int64 // the ingestion time of the last event or trait update; 0 if there was none
+	lastMessageAt int64 // the ingestion time from which the retention counts; see [Session.Heard]
 	next          int64 // the earliest deadline that has not fired; membership.Never if there is none
 
 	userID      string    // the last that a message carried, or ""
@@ -85,7 +85,7 @@ func (s *Session) Applied() (at int64, seq uint64) { return s.at, s.seq }
 // Next returns the next deadline, membership.Never if there is none. See also [Session.Schedule].
 func (s *Session) Next() int64 { return s.next }
 
-// Heard returns the ingestion time of the last event or trait update, or 0 if there was none.
+// Heard returns the ingestion time of the last event, trait update or transfer that renewed the user's retention, or 0.
 func (s *Session) Heard() int64 { return s.lastMessageAt }
 
 // Rules returns the active rule set.

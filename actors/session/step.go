@@ -195,7 +195,7 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 		return rejection
 	}
 
-	st.confirmSignIns(e, eventTime)
+	st.confirmMerges(e, eventTime)
 	st.forwardWithdrawals(link, e.Traits, e.Public)
 	st.sendLinks(e, others, eventTime)
 	return nil
@@ -205,12 +205,12 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 func (st *step) countAndDecide(e *rules.Event, eventTime int64) *membership.Rejection {
 	s := st.s
 	s.recordIDs(e.UserID, e.AnonymousID)
-	st.ev.Hold(string(s.key), s.userID, s.anonymousID)
+	st.ev.Hold(string(s.key), s.userID, s.anonymousID) // the state shares these strings
 	on := st.onEvent(e, eventTime)
 	if on.imported {
-		st.ev.Attribute(rules.OldEventWait)
+		st.ev.Attribute(rules.OldEventWait) // a wait that begins now is caused by old data
 	} else {
-		st.ev.Direct()
+		st.ev.Direct() // the user has just done this
 	}
 
 	st.ev.Greet() // at a user's first event, this queues the audiences that need no history

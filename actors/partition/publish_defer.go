@@ -32,7 +32,7 @@ func isUrgent(e *entry, in *rules.Input) bool {
 	case rules.TransferInput: // destinations pair the halves of a merge within seconds
 		return true
 	case rules.TraitsInput:
-		return e.visitor
+		return e.promoted // a passivated visitor is recognized by their deadline
 	default: // timers.fireDue knows which deadlines are visitors'
 		return false
 	}

@@ -135,20 +135,27 @@ func TestVisitorsDeadlinePassesThoseOfOldMembers(t *testing.T) {
 	}
 }
 
-func TestPassivatedVisitorsSecondDeadlineIsNotDeferred(t *testing.T) {
+func TestPassivatedVisitorsTransitionsAreNotDeferred(t *testing.T) {
 	t.Parallel()
-	d := newDeferring(t, "sessions=1")
-	for _, line := range []string{
+	visit := []string{
 		"event key=ann seq=1 at=1500", "snapshot key=ann data=none", "stepped key=ann next=1800",
 		"event key=bob seq=2 at=1500", "snapshot key=bob data=none", "stepped key=bob",
 		"captured key=ann at=1500 seq=1 next=1800", "checkpoint", "saved key=ann stored revision=2", "passivated key=ann",
-		"tick seq=3 at=1800 for=1800",
-		"snapshot key=ann at=1500 seq=1 revision=2 audience=vip register=7 n=1 kind=entered", "activated key=ann",
-		"stepped key=ann next=2000", "tick seq=4 at=2000 for=2000",
-	} {
-		d.do("%s", line)
 	}
-	if d.exit("ann") {
-		t.Error("got a deferrable exit, want an urgent one")
+	for name, later := range map[string][]string{
+		"a trait update": {"traits key=ann seq=3 at=1700"},
+		"a second deadline": {
+			"tick seq=3 at=1800 for=1800",
+			"snapshot key=ann at=1500 seq=1 revision=2 audience=vip register=7 n=1 kind=entered", "activated key=ann",
+			"stepped key=ann next=2000", "tick seq=4 at=2000 for=2000",
+		},
+	} {
+		d := newDeferring(t, "sessions=1")
+		for _, line := range slices.Concat(visit, later) {
+			d.do("%s", line)
+		}
+		if d.exit("ann") {
+			t.Errorf("%s: got a deferrable exit, want an urgent one", name)
+		}
 	}
 }

@@ -51,7 +51,8 @@ func (x *timerIndex) attach(e *entry) {
 	}
 }
 
-// detach keeps the deadline of an entry that is dropped. It remains a visitor's if the visit may last that long.
+// detach keeps the deadline of an entry that is dropped. It remains a visitor's if it follows the entry's last use
+// within keptIdleMax.
 func (x *timerIndex) detach(e *entry) {
 	at := x.activeOf(e).Remove(&e.timer)
 	if e.promoted && at < e.used+keptIdleMax {

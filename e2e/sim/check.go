@@ -42,6 +42,7 @@ func Run(cfg Config) *Report {
 
 // verify compares every partition's stored results with those expected from its log.
 func (w *world) verify(r *Report) error {
+	w.noteFinalExpiries()
 	r.Differences = w.alarms
 	for p := range partitions {
 		r.Differences = append(r.Differences, w.checkDropped(p)...)

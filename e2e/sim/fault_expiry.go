@@ -96,7 +96,8 @@ func (w *world) notePurge(p int) {
 			if err != nil || !partition.Forgettable(in.Data, &checkpoint, idleRetention) {
 				return
 			}
-			if w.noteExpiry(in.Key, w.omittedExpiry(in.Key, snapshot, &checkpoint)) {
+			s, err := session.Decode(in.Key, snapshot.State, w.ruleSet(snapshot.Revision, snapshot.Evaluation), w.userConfig())
+			if err == nil && w.noteExpiry(in.Key, omittedExpiry(s, checkpoint.LogTime)) {
 				w.faults["expiry known only from a purged snapshot"]++
 			}
 			b, err := session.DecodeBaseline(in.Key, snapshot.State, w.userConfig())
@@ -107,16 +108,35 @@ func (w *world) notePurge(p int) {
 	}
 }
 
-// omittedExpiry returns when a stored visitor expired, if that was by a checkpoint, and otherwise 0. An expiry without
-// an output gets no tick (rule 11b), so no step reports it once the snapshot is gone.
-func (w *world) omittedExpiry(key membership.UserKey, stored *partition.Snapshot, by *partition.Checkpoint) int64 {
-	s, err := session.Decode(key, stored.State, w.ruleSet(stored.Revision, stored.Evaluation), w.userConfig())
-	if err != nil {
-		return 0 // a fault has damaged it
+// noteFinalExpiries records the expiries of the visitors who have not returned by the end of the run.
+func (w *world) noteFinalExpiries() {
+	if !w.hasVisitors() {
+		return
 	}
-	out, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TickInput, At: by.LogTime, Seq: by.Seq})
+	for _, o := range w.owners {
+		for _, key := range w.keys() {
+			s := w.userState(o, membership.UserKey(key))
+			if s != nil && w.noteExpiry(s.Key(), omittedExpiry(s, o.machine.Status().LogTime)) {
+				w.faults["expiry known only from a final state"]++
+			}
+		}
+	}
+}
+
+// omittedExpiry returns when a visitor without further input expires, if that is by an instant, and otherwise 0. An
+// expiry without an output gets no tick (rule 11b), so no step reports it unless the state is used again.
+func omittedExpiry(s *session.Session, by int64) int64 {
+	ahead, err := s.Copy()
 	if err != nil {
-		panic(fmt.Sprintf("sim: tick of %q: %v", key, err))
+		panic(fmt.Sprintf("sim: copy of %q: %v", s.Key(), err))
+	}
+	_, seq := s.Applied()
+	out, err := ahead.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TickInput, At: by, Seq: seq})
+	if err != nil {
+		panic(fmt.Sprintf("sim: tick of %q: %v", s.Key(), err))
+	}
+	if len(out.Transitions) > 0 { // that needed a tick, whose loss the auditor must find
+		return 0
 	}
 	return out.Expired
 }

@@ -81,6 +81,7 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 	checkSpreadAudit(t, n.Conn(), len(result.Moves)+len(result.Leaders))
 
 	n.Stop()
+	makeFirstServerFollow(t, c)
 	c.Server(0).Kill()
 	_, others, _ := strings.Cut(c.URL(), ",")
 	for _, url := range []string{c.URL(), others} {
@@ -89,6 +90,23 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 		}
 	}
 	checkRemovalOfKilledServer(t, c, others)
+}
+
+// makeFirstServerFollow waits until n1 knows another server as the cluster's leader. A leader that is elected only
+// after n1's crash takes minutes to count it as down.
+func makeFirstServerFollow(t *testing.T, c *servers.Cluster) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		leader := c.MetaLeader(t)
+		if leader > 0 {
+			return nil
+		}
+		if leader == 0 {
+			c.MetaStepDown(t)
+		}
+		return errors.New("no other server than n1 leads the cluster")
+	})
+	c.AwaitReady(t)
 }
 
 // checkRemovalOfKilledServer expects n1 to be down. `make growth` also removes a running server.

@@ -120,7 +120,7 @@ func (m *members) state(server string) ServerState {
 func (m *members) checkKnown() error {
 	for _, f := range m.Followers {
 		if !replicas.IsUp(&f.PeerInfo) && !replicas.IsDown(&f.PeerInfo) {
-			return fmt.Errorf("%s is behind or silent", f.Name)
+			return fmt.Errorf("%s is behind or silent; if it has crashed, NATS can take four minutes to count it as down", f.Name)
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ export PLATFORMS_LAB ?= $(CURDIR)/bin/_platforms
 # The settings of a release. Every package is compiled again for them.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
 # The race detector needs cgo.
-race race-engine race-all race-build race-all-build $(if $(RACE),sim): export CGO_ENABLED := 1
+race race-engine race-all race-all-build $(if $(RACE),sim): export CGO_ENABLED := 1
 # Otherwise each test binary sleeps for a second before it exits.
 race race-engine race-all: export GORACE := atexit_sleep_ms=0
 
@@ -131,7 +131,7 @@ test-all: test test-rest ## test and test-rest
 # The simulations use the CPU time that the other stages leave while they wait. In stage-e2e, the linter does.
 .PHONY: test-rest
 test-rest: ## the other unit tests and simulations, linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
-	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
+	@BESIDE_BROWSER='stage-unit stage-race' $(LANES) stage-e2e 'stage-static stage-network stage-clients | idle: stage-sim'
 
 # The soak test is the longest step. The idle lane has the work without timeouts, and gets the CPU time that is left.
 .PHONY: release-check
@@ -194,9 +194,10 @@ stage-e2e:
 stage-static:
 	@$(LANES) 'web-check | alerts site workflows'
 
+# The browser tests take longest, and use less than one core. BESIDE_BROWSER names further steps for that time.
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat | idle: unit-build race-build'
+		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat $(BESIDE_BROWSER)'
 
 stage-unit:
 	@$(LANES) unit-rest
@@ -245,10 +246,6 @@ lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and fi
 unit-rest: ## the tests of SLOW_FOLDERS
 	@$(TEST_IN_PROCESS) $(UNIT_REST) -- -p 3 -parallel 8
 
-.PHONY: unit-build
-unit-build:
-	@$(GO) list -export -deps -test $(UNIT_REST) >/dev/null
-
 .PHONY: sim-rest
 sim-rest: ## all simulations and differential tests, the property tests and the auditor's tests
 	$(TEST) ./e2e/audit
@@ -274,10 +271,6 @@ race: ## the tests of concurrent packages with the race detector; needs a C comp
 .PHONY: race-engine
 race-engine: ## the same for the actors, the bus, the cluster and the destinations
 	@$(TEST) $(ENGINE) -- -race -skip $(REPETITIVE) -p 2 -parallel 4 -timeout 20m
-
-.PHONY: race-build
-race-build:
-	@$(GO) list -race -export -deps -test $(ENGINE) >/dev/null
 
 .PHONY: bench-once
 bench-once: ## one iteration of every benchmark, to see that each still works

@@ -11,7 +11,7 @@ import (
 // EvaluationVersion identifies the semantics and the stored formats of this build, and rises when either
 // changes. It is part of every revision, so that two builds never evaluate one log position differently, and
 // none takes over state that it cannot read.
-const EvaluationVersion = 21
+const EvaluationVersion = 22
 
 // EvaluationOldest is the oldest evaluation version from which this build can upgrade.
 const EvaluationOldest = 7

@@ -318,7 +318,7 @@ kubernetes: bin/kubernetes ## install and upgrade the Helm chart on a real API s
 	$(TEST) ./e2e/deployment -- -tags sdks,kubernetes -run '^TestKubernetes'
 
 .PHONY: growth
-growth: ## follow docs/scale.md under traffic, with an upgrade from 0.6.0; needs Linux and the git history
+growth: ## follow docs/scale.md under traffic, with an upgrade from 0.7.0; needs Linux and the git history
 	$(TEST) ./e2e/deployment -- -tags sdks,growth -v -timeout 30m -run '^TestGrowth'
 
 .PHONY: test-sdks

@@ -132,6 +132,7 @@ nav:
       - docs/reference/benchmarks.md
   - Releases:
       - CHANGELOG.md
+      - docs/releases/0.7.0.md
       - docs/releases/0.6.0.md
       - docs/releases/0.5.0.md
       - docs/releases/0.4.0.md

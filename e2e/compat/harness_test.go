@@ -91,7 +91,8 @@ var (
 	release18 = newRelease("e60301b4", 18)
 	release19 = newRelease("08352d8f", 19)
 	release20 = newRelease("22e106ff", 20)
-	latest    = release20
+	release21 = newRelease("ea102a17", 21)
+	latest    = release21
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -114,7 +115,7 @@ func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *rele
 	t.Helper()
 	selected := []*release{latest}
 	if *releases == "all" {
-		selected = []*release{release15, release16, release17, release18, release19, release20}
+		selected = []*release{release15, release16, release17, release18, release19, release20, release21}
 	}
 	eachOf(t, slices.DeleteFunc(selected, func(r *release) bool { return r.evaluation < oldest.evaluation }), test)
 }

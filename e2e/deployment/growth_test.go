@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// oldCommit is release 0.6.0.
-const oldCommit = "22e106ff"
+// oldCommit is release 0.7.0.
+const oldCommit = "ea102a17"
 
 // fewPartitions overrides the guide's number. Each of five nodes still gets one.
 const fewPartitions = " --partitions 5"

@@ -58,7 +58,7 @@ plugins:
         docs/http-api.md: docs/reference/http-api.md
         docs/import.md: docs/sync.md#import-past-events
         docs/integrations.md: docs/reference/guarantees.md#tested-integrations
-        docs/kafka.md: docs/nats-clients.md#kafka-and-other-systems
+        docs/kafka.md: docs/reference/kafka.md
         docs/limits.md: docs/reference/limits.md
         docs/measurement.md: docs/reference/measurement.md
         docs/move.md: docs/scale.md#move-to-a-cluster
@@ -118,6 +118,7 @@ nav:
       - docs/reference/browser.md
       - docs/reference/sources.md
       - docs/reference/destinations.md
+      - docs/reference/kafka.md
       - docs/reference/channels.md
       - docs/reference/measurement.md
       - docs/reference/console.md

@@ -15,7 +15,7 @@ import (
 // warning.
 func TestPage(t *testing.T) {
 	runPage(t, "audiences.md", 5)
-	runPage(t, "identity.md", 2)
+	runPage(t, "identity.md", 1)
 	runPage(t, "reference/definitions.md", 2)
 	runPage(t, "reference/measurement.md", 1)
 	runPage(t, "reference/recipes.md", 20)

@@ -26,7 +26,9 @@ func TestTheGuideUsesDoctorsFormula(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/sizing.md")
 	testutil.Must(t, err)
-	guide := string(page)
+	unitCosts, err := os.ReadFile("../../../docs/reference/capacity.md")
+	testutil.Must(t, err)
+	guide := string(page) + string(unitCosts)
 	for _, want := range []string{fmt.Sprintf("subjects × %d B", SubjectMemory), fmt.Sprintf("| %d B per subject", SubjectMemory)} {
 		if !strings.Contains(guide, want) {
 			t.Errorf("the sizing guide lacks %q", want)

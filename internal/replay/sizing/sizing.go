@@ -22,7 +22,7 @@ const (
 	purgeDelay = 3 * Day
 
 	// SubjectMemory is a server's resident memory for one subject after a crash, in bytes. See
-	// docs/sizing.md#large-installations.
+	// docs/reference/capacity.md#unit-costs.
 	SubjectMemory = 450
 )
 

@@ -38,7 +38,7 @@ const (
 	durableProgram
 )
 
-// TestAnyLanguage runs the programs of docs/nats-clients.md.
+// TestAnyLanguage runs the programs of docs/nats-clients.md, and the durable consumers of docs/reference/nats-api.md.
 func TestAnyLanguage(t *testing.T) {
 	t.Parallel()
 	t.Run("Consume starts where the other consumers do", testConsumeSkipsStoredTransitions)
@@ -242,12 +242,15 @@ type language struct {
 	signIn         []string // the edit that connects as a subscriber
 }
 
-// guideBlock returns one of the guide's code blocks in a language.
+// guideBlock returns one of the guide's code blocks in a language. The reference's durable consumers follow them.
 func guideBlock(t *testing.T, language string, index int) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/nats-clients.md")
 	testutil.Must(t, err)
-	blocks := strings.Split(string(page), "```"+language+"\n")[1:]
+	reference, err := os.ReadFile("../docs/reference/nats-api.md")
+	testutil.Must(t, err)
+	_, durable, _ := strings.Cut(string(reference), "\n## Durable consumers\n")
+	blocks := strings.Split(string(page)+durable, "```"+language+"\n")[1:]
 	if index >= len(blocks) {
 		t.Fatalf("got %d blocks in %s, want more than %d", len(blocks), language, index)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/usher-audiences/usher/internal/source"
 )
@@ -115,9 +116,14 @@ func (b *bucket) connect() error {
 	source.Route(b.table, transport)
 	b.client, err = minio.New(b.endpoint.Host, &minio.Options{
 		Creds: b.credentials(), Secure: secure, Transport: transport,
-		Region: cmp.Or(b.region, "us-east-1"), MaxRetries: 5,
+		Region: cmp.Or(b.region, s3utils.GetRegionFromURL(*b.endpoint), "us-east-1"), MaxRetries: 5,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	// By default the client replaces Amazon's host with the dual-stack one, which private endpoints do not resolve.
+	b.client.SetS3EnableDualstack(strings.Contains(b.endpoint.Hostname(), "dualstack"))
+	return nil
 }
 
 // Locate implements [source.Bucket].

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 )
 
@@ -13,31 +14,50 @@ import (
 type File struct {
 	Manifest Manifest
 	// Moved states that the installation has not run since the backup and never will, so that a restore
-	// pauses no destination. In a cluster, each stream gets three replicas. It needs [Manifest.Stopped].
+	// pauses no destination and keeps the id. In a cluster, each stream gets three replicas.
+	// It needs [Manifest.Stopped].
 	Moved bool
 
-	zip *zip.ReadCloser
+	zip  *zip.Reader
+	file *os.File
 }
 
 // Open opens a backup and verifies its checksums. The error wraps [ErrNoBackup] or
 // [ErrDamaged] if the file is readable but unusable.
 func Open(path string) (*File, error) {
-	z, err := zip.OpenReader(path)
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	f, err := FromFile(file)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), file.Close())
+	}
+	return f, nil
+}
+
+// FromFile is [Open] for a file that is open already, and need not have a name. [File.Close] closes it.
+func FromFile(file *os.File) (*File, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	z, err := zip.NewReader(file, info.Size())
 	if errors.Is(err, zip.ErrFormat) {
-		return nil, fmt.Errorf("%s: %w", path, ErrNoBackup)
+		return nil, ErrNoBackup
 	}
 	if err != nil {
 		return nil, err
 	}
-	f := &File{zip: z}
+	f := &File{zip: z, file: file}
 	if err := f.load(); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), z.Close())
+		return nil, err
 	}
 	return f, nil
 }
 
 // Close closes the file.
-func (f *File) Close() error { return f.zip.Close() }
+func (f *File) Close() error { return f.file.Close() }
 
 func (f *File) load() error {
 	manifest, err := f.zip.Open(manifestName)

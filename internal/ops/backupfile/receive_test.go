@@ -1,13 +1,16 @@
 package backupfile_test
 
 import (
+	"archive/zip"
 	"bytes"
 	"context"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"testing/iotest"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
@@ -40,6 +43,39 @@ func TestReceiveAcceptsOnlyAWholeBackup(t *testing.T) {
 	}
 	release()
 	wantEmpty(t, dir)
+}
+
+// A kill runs no cleanup, so the file must have no name while it is written.
+func TestReceiveKeepsNoNamedFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	inspecting := readerFunc(func([]byte) (int, error) {
+		if runtime.GOOS != "windows" { // which cannot remove an open file
+			wantEmpty(t, dir)
+		}
+		return 0, io.EOF
+	})
+	if _, _, err := backupfile.Receive(t.Context(), inspecting, dir); !errors.Is(err, backup.ErrNoBackup) {
+		t.Errorf("got %v, want %v", err, backup.ErrNoBackup)
+	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestReceiveRefusesOtherInputAtItsFirstBytes(t *testing.T) {
+	t.Parallel()
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	_, err := w.Create("photos/ann.jpg")
+	testutil.Must(t, errors.Join(err, w.Flush()))
+	for name, beginning := range map[string][]byte{"text": bytes.Repeat([]byte("y\n"), 32), "another archive": archive.Bytes()} {
+		stream := io.MultiReader(bytes.NewReader(beginning), iotest.ErrReader(errors.New("it has read on")))
+		if _, _, err := backupfile.Receive(t.Context(), stream, t.TempDir()); !errors.Is(err, backup.ErrNoBackup) {
+			t.Errorf("%s: got %v, want %v", name, err, backup.ErrNoBackup)
+		}
+	}
 }
 
 func TestReceiveEndsWhileTheStreamIsSilent(t *testing.T) {

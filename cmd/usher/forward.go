@@ -95,7 +95,7 @@ func (o *forwardFlags) complete() (err error) {
 	if o.config.CountAgain && o.config.StartTime.IsZero() {
 		return usagef("--count-again needs --start-time")
 	}
-	expectable := slices.DeleteFunc(forwarding.Reasons(), func(r forwarding.Reason) bool { return r == forwarding.OtherMapping })
+	expectable := slices.DeleteFunc(forwarding.Reasons(), func(r forwarding.Reason) bool { return !r.HasMessages() })
 	for _, name := range o.noReport {
 		if !slices.Contains(expectable, forwarding.Reason(name)) {
 			return usagef("--no-report %s: expected one of %v", name, expectable)

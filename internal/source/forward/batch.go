@@ -20,7 +20,8 @@ const (
 // batch is what one acknowledgement covers.
 type batch struct {
 	deliveries []delivery
-	events     []ingest.Message
+	events     []ingest.Message // they include what remains of skipped messages
+	forwarded  int
 	skipped    int
 	notes      []note // reported once the batch is stored
 }
@@ -59,11 +60,13 @@ func (f *Forwarder) add(b *batch, d delivery) (key subject.Token, isEvent bool) 
 		return "", false
 	}
 	if err != nil {
-		reason := reasonOf(err)
-		b.skipped++
-		b.notes = append(b.notes, note{reason: reason, sequences: forwarding.Range{d.Seq, d.Seq}})
-		if f.reports.wants(reason) {
-			f.log.Warn("skipped an unreadable message", "sequence", d.Seq, "err", err)
+		f.skip(b, d, err)
+		return "", false
+	}
+	if limit := f.usher.payloadMax(); len(event.Payload) > limit {
+		f.skip(b, d, exceedsServer(len(event.Payload), limit))
+		if update, ok := withdrawalsOf(event, limit); ok {
+			b.events = append(b.events, update)
 		}
 		return "", false
 	}
@@ -75,7 +78,18 @@ func (f *Forwarder) add(b *batch, d delivery) (key subject.Token, isEvent bool) 
 		b.notes = append(b.notes, note{reason: forwarding.SharedID, sequences: forwarding.Range{d.Seq, d.Seq}})
 	}
 	b.events = append(b.events, event)
+	b.forwarded++
 	return event.Key, true
+}
+
+// skip notes why a delivery does not count.
+func (f *Forwarder) skip(b *batch, d delivery, why error) {
+	reason := reasonOf(why)
+	b.skipped++
+	b.notes = append(b.notes, note{reason: reason, sequences: forwarding.Range{d.Seq, d.Seq}})
+	if f.reports.wants(reason) {
+		f.log.Warn("skipped an unreadable message", "sequence", d.Seq, "err", why)
+	}
 }
 
 // store stores a batch in the logs, reports what it lacks, and then acknowledges it.
@@ -84,11 +98,11 @@ func (f *Forwarder) store(ctx context.Context, b *batch) error {
 		return err
 	}
 	last := b.deliveries[len(b.deliveries)-1]
-	if len(b.events)+b.skipped > 0 {
+	if b.forwarded+b.skipped > 0 {
 		f.done = last.position
 	}
 	f.handled.advance(last.position)
-	f.forwarded.Add(int64(len(b.events)))
+	f.forwarded.Add(int64(b.forwarded))
 	f.skipped.Add(int64(b.skipped))
 	for _, n := range b.notes {
 		f.reports.add(n)

@@ -53,8 +53,9 @@ func newConsumer(nc *nats.Conn, cfg *Config, log *slog.Logger) (*consumer, error
 	return &consumer{nc: nc, js: js, log: log, stream: cfg.Stream, name: cfg.Consumer}, err
 }
 
-// create fixes the start as a sequence, because only that can be restored by a reset.
-func (c *consumer) create(ctx context.Context, start uint64, filters []string, r *record, limits jetstream.StreamConsumerLimits) error {
+// create returns how many messages the new consumer has. It fixes the start as a sequence, because only that can be
+// restored by a reset.
+func (c *consumer) create(ctx context.Context, start uint64, filters []string, r *record, limits jetstream.StreamConsumerLimits) (uint64, error) {
 	config := jetstream.ConsumerConfig{
 		Durable: c.name, Description: "usher forward", Metadata: r.addTo(nil), FilterSubjects: filters,
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: start,
@@ -66,10 +67,13 @@ func (c *consumer) create(ctx context.Context, start uint64, filters []string, r
 	}
 	// The account and the server may have limits too. The last choice, 0, is the server's own, which suits both.
 	for {
-		_, err := c.js.CreateConsumer(ctx, c.stream, config)
+		created, err := c.js.CreateConsumer(ctx, c.stream, config)
+		if err == nil {
+			return created.CachedInfo().NumPending, nil
+		}
 		refusal, ok := errors.AsType[*jetstream.APIError](err)
 		if !ok || refusal.ErrorCode != codeAckPendingExcess || config.MaxAckPending == 0 {
-			return err
+			return 0, err
 		}
 		config.MaxAckPending /= 2
 	}

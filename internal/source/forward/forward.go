@@ -95,7 +95,8 @@ type Forwarder struct {
 }
 
 // New creates the consumer unless it exists. from is in the stream's account, and to needs a producer's permissions.
-// Both should have [ConnOptions]. The error may wrap a [RefusedError].
+// Both should have [ConnOptions]. It waits for a node only to apply StartTime or TakeOver to a consumer that names an
+// installation. The error may wrap a [RefusedError].
 func New(ctx context.Context, from, to *nats.Conn, cfg Config) (*Forwarder, error) {
 	cfg.Consumer = cmp.Or(cfg.Consumer, DefaultConsumer)
 	cfg.Subjects = slices.Sorted(slices.Values(cfg.Subjects))
@@ -115,12 +116,7 @@ func (f *Forwarder) open(ctx context.Context, from *nats.Conn) (err error) {
 	if f.consumer, err = newConsumer(from, &f.cfg, f.log); err != nil {
 		return err
 	}
-	f.usher.identify(ctx)
-	var v *view
-	err = outlastElection(ctx, func() (err error) {
-		v, err = f.join(ctx)
-		return err
-	})
+	v, err := f.joinAtStart(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,7 +140,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 	defer natslink.StartMonitor(f.usher.nc, f.log, checkAfterFailure(&failedSubject)).Stop()
 	defer natslink.StartMonitor(f.consumer.nc, f.log, natslink.Always(natslink.ReachLeader)).Stop()
 	defer retry.Every(progressEvery, func(time.Time) { f.logProgress(ctx) })()
-	defer retry.Every(f.checkEvery, func(time.Time) { f.usher.identify(ctx) })()
+	defer retry.Every(f.checkEvery, func(time.Time) { _ = f.usher.identify(ctx) })() // the last response stays
 	defer f.startAnnouncing(ctx)()
 	defer f.leave(ctx)
 	for {
@@ -193,8 +189,7 @@ func (f *Forwarder) receive(ctx context.Context) ([]delivery, error) {
 
 func isPermanent(err error) bool {
 	_, refused := errors.AsType[*RefusedError](err)
-	return refused || errors.Is(err, nats.ErrPermissionViolation) ||
-		errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, nats.ErrMaxPayload)
+	return refused || errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrConnectionClosed)
 }
 
 // checkAfterFailure has the connection checked after a failed publish, so that it leaves a server that is cut off.

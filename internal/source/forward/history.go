@@ -16,6 +16,9 @@ import (
 // historyTimeout bounds the wait for one message. It outlasts the election of a leader.
 const historyTimeout = time.Minute
 
+// historyIdleMax is how long the server keeps the temporary consumer of an import that has been killed.
+const historyIdleMax = 5 * time.Minute
+
 // History reads the messages that a stream already has, for an import. They get the events that a forwarder with the
 // same [Config] would make of them, so the import recognizes those that were forwarded.
 type History struct {
@@ -142,7 +145,11 @@ func (h *History) isWaiting(d delivery) bool {
 func (h *History) subscribe(ctx context.Context) (jetstream.MessagesContext, uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	consumer, err := h.stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{FilterSubjects: h.subjects})
+	config := jetstream.OrderedConsumerConfig{FilterSubjects: h.subjects, InactiveThreshold: historyIdleMax}
+	if limit := h.stream.CachedInfo().Config.ConsumerLimits.InactiveThreshold; limit > 0 {
+		config.InactiveThreshold = min(historyIdleMax, limit)
+	}
+	consumer, err := h.stream.OrderedConsumer(ctx, config)
 	if err != nil {
 		return nil, 0, err
 	}

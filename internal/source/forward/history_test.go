@@ -3,6 +3,9 @@ package forward
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -11,6 +14,27 @@ import (
 func (s *shop) openHistory(to *installation, consumer string) (*History, error) {
 	cfg := Config{Stream: "SHOP", Consumer: consumer, Columns: source.EventColumns{UserID: "token.2", Name: "Paid"}}
 	return OpenHistory(s.t.Context(), s.from, to.conn.NATS(), cfg)
+}
+
+// readHistory returns the places of the events that an import gets.
+func (s *shop) readHistory() (places []string) {
+	h, err := s.openHistory(s.installation, DefaultConsumer)
+	testutil.Must(s.t, err)
+	testutil.Must(s.t, h.Read(s.t.Context(), func(place string, _ []byte, bad error) error {
+		places = append(places, place)
+		return bad
+	}))
+	return places
+}
+
+func TestHistoryObeysTheStreamsConsumerLimits(t *testing.T) {
+	s := newShop(t, func(c *jetstream.StreamConfig) {
+		c.ConsumerLimits = jetstream.StreamConsumerLimits{InactiveThreshold: time.Minute, MaxAckPending: 10}
+	})
+	s.publish(1, 2)
+	if got, want := s.readHistory(), []string{"SHOP, message 1", "SHOP, message 2"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestHistoryRefusesAnotherInstallationsConsumer(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/leader"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 )
 
 const (
@@ -21,6 +22,31 @@ const (
 	// codeUnavailable is the error of a server that knows no leader.
 	codeUnavailable = 10008
 )
+
+// errUnidentified keeps a forwarder from changing a consumer that may be another installation's.
+var errUnidentified = errors.New("no node has said which installation this is")
+
+// joinAtStart is the first [Forwarder.join].
+func (f *Forwarder) joinAtStart(ctx context.Context) (v *view, err error) {
+	join := func() (err error) {
+		v, err = f.join(ctx)
+		return err
+	}
+	silence := f.usher.identify(ctx)
+	err = outlastElection(ctx, join)
+	switch {
+	case errors.Is(err, errUnidentified):
+		f.log.Warn("waiting for a node to say which installation this is, because --start-time or --take-over would change the consumer",
+			"consumer", f.cfg.Consumer, "err", silence)
+		if err := f.usher.awaitIdentity(ctx); err != nil {
+			return nil, err
+		}
+		err = outlastElection(ctx, join)
+	case err == nil && silence != nil:
+		f.log.Warn("no node has said which installation this is; forwarding without that check until one does", "err", silence)
+	}
+	return v, err
+}
 
 // outlastElection repeats a call while it fails for lack of a leader, for at most electionWait. Even a healthy cluster
 // has none for a consumer that another forwarder has just created.
@@ -71,7 +97,11 @@ func (f *Forwarder) reconcile(ctx context.Context, v *view) (changed bool, err e
 	}
 	takesOver, err := f.admit(v)
 	if err != nil {
-		return false, err
+		return false, f.reportLoss(ctx, v, err)
+	}
+	mayBeAnothers := v.record.Owner.ID != "" && f.usher.identity().ID == ""
+	if mayBeAnothers && (takesOver || f.hasNewStartTime(&v.record)) {
+		return false, errUnidentified
 	}
 	if instanceOf(v) != f.instance {
 		// A starting forwarder may have replaced a lost consumer before this one could.
@@ -136,12 +166,35 @@ func (f *Forwarder) admit(v *view) (takesOver bool, err error) {
 	}
 }
 
+// reportLoss tells the nodes if a refused consumer was this installation's. It then adds to the refusal how to get the
+// messages that went elsewhere.
+func (f *Forwarder) reportLoss(ctx context.Context, v *view, refusal error) error {
+	own := f.usher.identity()
+	if !v.record.belongsElsewhere(own) {
+		return refusal
+	}
+	var from time.Time
+	switch {
+	case v.record.Former.ID == own.ID:
+		from = v.record.Former.From
+	case f.record.Owner.ID != "" && !f.record.belongsElsewhere(own): // it was replaced, or taken by release 0.7.0
+		from = replayTime(f.handled, &f.record)
+	default:
+		return refusal
+	}
+	f.reports.add(note{reason: forwarding.ConsumerLost})
+	f.reports.sendOne(ctx, forwarding.ConsumerLost)
+	return fmt.Errorf("%w. The consumer was this installation's: to get the messages that it has missed, also pass --start-time %s",
+		refusal, from.Format(time.RFC3339Nano))
+}
+
 // takeOver gives the consumer this forwarder's installation and filters. The reset makes the active forwarder notice.
 func (f *Forwarder) takeOver(ctx context.Context, v *view) error {
 	r := v.record
 	r.TakeOvers++
 	r.Handled = &f.handled
 	if own := f.usher.identity(); r.belongsElsewhere(own) {
+		r.Former = formerOwner{ID: r.Owner.ID, From: replayTime(f.handled, &r)}
 		r.Owner = own
 	}
 	if err := f.consumer.update(ctx, f.cfg.Subjects, &r); err != nil {

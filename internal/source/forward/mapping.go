@@ -16,8 +16,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// errMarker is the error for a message that only says that others were deleted. It is no event, and no loss.
-var errMarker = errors.New("it marks a deletion")
+// errMarker is the error for a message that only marks a deletion or sets a schedule. It is no event, and no loss.
+var errMarker = errors.New("it marks a deletion or sets a schedule")
 
 // mapping turns the messages of one stream into events.
 type mapping struct {
@@ -39,7 +39,7 @@ func newMapping(cfg *Config) *mapping {
 
 // event returns a message's event, whose messageId ends with the suffix. [reasonOf] classifies any error but [errMarker].
 func (p *mapping) event(d delivery, idSuffix string) (ingest.Message, error) {
-	if isMarker(d.msg) {
+	if isMarker(d.msg) || isSchedule(d.msg) {
 		return ingest.Message{}, errMarker
 	}
 	m, err := p.message(d)
@@ -86,6 +86,9 @@ func isMarker(m *nats.Msg) bool {
 	operation := m.Header.Get("KV-Operation")
 	return m.Header.Get("Nats-Marker-Reason") != "" || operation == "DEL" || operation == "PURGE"
 }
+
+// isSchedule reports whether a message is a template, which the server publishes later without this header.
+func isSchedule(m *nats.Msg) bool { return m.Header.Get("Nats-Schedule") != "" }
 
 // origins returns log attributes that say where the fields of a message's event come from.
 func (p *mapping) origins(d delivery) []any {

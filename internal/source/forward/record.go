@@ -40,6 +40,8 @@ type record struct {
 	// Owner is the installation that gets the messages, and Mapping the digest of the last active forwarder's flags.
 	Owner   forwarding.Identity `json:"installation,omitzero"`
 	Mapping string              `json:"mapping,omitempty"`
+	// Former is the installation from which the owner took the consumer, if any.
+	Former formerOwner `json:"former,omitzero"`
 	// TakeOvers counts the uses of --take-over, so that each of its values works only once.
 	TakeOvers int `json:"takeOvers,omitempty"`
 
@@ -55,6 +57,13 @@ type record struct {
 
 	// Handled trails the acknowledgements. Unlike their floor, it does not move when the stream removes messages.
 	Handled *position `json:"handled,omitempty"`
+}
+
+// formerOwner is an installation that has lost its consumer.
+type formerOwner struct {
+	ID string `json:"id"`
+	// From is the --start-time of the messages that it lacks.
+	From time.Time `json:"from"`
 }
 
 // again is the range of sequences to which --count-again gave other messageIds.

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/micro"
 
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
 )
 
@@ -24,10 +25,9 @@ const (
 
 // usher is the installation, as far as its nodes respond. It is safe for concurrent use.
 type usher struct {
-	nc     *nats.Conn
-	log    *slog.Logger
-	known  atomic.Pointer[forwarding.Identity]
-	warned atomic.Bool
+	nc    *nats.Conn
+	log   *slog.Logger
+	known atomic.Pointer[forwarding.Identity]
 }
 
 // identity returns the latest response, or the zero value.
@@ -39,17 +39,24 @@ func (u *usher) identity() forwarding.Identity {
 }
 
 // identify asks a node for the installation's identity, and remembers it.
-func (u *usher) identify(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+func (u *usher) identify(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	identity, err := u.askIdentity(limited)
+	identity, err := u.askIdentity(ctx)
 	if err == nil {
 		u.known.Store(&identity)
-		return
 	}
-	if ctx.Err() == nil && u.known.Load() == nil && !u.warned.Swap(true) {
-		u.log.Warn("no node has said which installation this is; forwarding without that check until one does", "err", err)
+	return err
+}
+
+// awaitIdentity asks until a node responds or ctx ends.
+func (u *usher) awaitIdentity(ctx context.Context) error {
+	for u.identify(ctx) != nil {
+		if err := retry.Sleep(ctx, retryPause); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 func (u *usher) askIdentity(ctx context.Context) (identity forwarding.Identity, err error) {

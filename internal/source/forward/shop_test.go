@@ -37,7 +37,11 @@ type installation struct {
 
 // newServer returns an installation whose nodes do not run.
 func newServer(t *testing.T) *installation {
-	server := testserver.Start(t, embedded.Config{Partitions: 1})
+	return newServerWith(t, embedded.Config{Partitions: 1})
+}
+
+func newServerWith(t *testing.T, config embedded.Config) *installation {
+	server := testserver.Start(t, config)
 	in := &installation{t: t, url: server.ClientURL(), conn: server.Connect(), reports: map[forwarding.Reason]*forwarding.Report{}}
 	_, err := in.conn.Install(t.Context(), bus.Installation{Partitions: 1})
 	testutil.Must(t, err)
@@ -46,13 +50,19 @@ func newServer(t *testing.T) *installation {
 
 func newInstallation(t *testing.T, name string) *installation {
 	in := newServer(t)
+	in.startNode(name)
+	return in
+}
+
+// startNode makes the installation respond, under a name.
+func (in *installation) startNode(name string) {
+	t := in.t
 	identity, err := json.Marshal(forwarding.Identity{ID: "id-" + name, Name: name})
 	testutil.Must(t, err)
 	_, err = in.conn.NATS().Subscribe(forwarding.SubjectIdentity, func(m *nats.Msg) { _ = m.Respond(identity) })
 	testutil.Must(t, err)
 	_, err = in.conn.NATS().Subscribe(forwarding.SubjectReport, in.receiveReport)
 	testutil.Must(t, err)
-	return in
 }
 
 func (in *installation) receiveReport(m *nats.Msg) {

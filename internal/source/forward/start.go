@@ -39,7 +39,7 @@ func (f *Forwarder) begin(ctx context.Context, v *view) (err error) {
 	if f.cfg.StartSequence != 0 {
 		r.FirstStart = f.cfg.StartSequence
 	}
-	if err := f.place(ctx, v, r.FirstStart, from, r); err != nil {
+	if _, err := f.place(ctx, v, r.FirstStart, from, r); err != nil {
 		return err
 	}
 	f.cfg.StartTime = time.Time{}
@@ -69,7 +69,7 @@ func (f *Forwarder) resume(ctx context.Context, v *view, r record) (err error) {
 		}
 	}
 	r.Placed = true
-	if err := f.place(ctx, v, from.Seq+1, from, r); err != nil {
+	if _, err := f.place(ctx, v, from.Seq+1, from, r); err != nil {
 		return err
 	}
 	if last := f.lastCheck; renumbered && last.waiting > 0 && last.end.Seq > f.handled.Seq {
@@ -93,10 +93,15 @@ func (f *Forwarder) findByTime(ctx context.Context, v *view) (position, error) {
 	return f.consumer.positionBefore(ctx, v, leader.Query{Since: &f.handled.Stored})
 }
 
+// hasNewStartTime reports whether --start-time has yet to be applied to a consumer.
+func (f *Forwarder) hasNewStartTime(r *record) bool {
+	return !f.cfg.StartTime.IsZero() && !slices.Contains(r.StartTimes, startKey(f.cfg.StartTime, f.cfg.CountAgain))
+}
+
 // rewind applies --start-time to an existing consumer, once. It never moves the consumer forward.
 func (f *Forwarder) rewind(ctx context.Context, v *view) error {
 	r := v.record
-	if slices.Contains(r.StartTimes, startKey(f.cfg.StartTime, f.cfg.CountAgain)) {
+	if !f.hasNewStartTime(&r) {
 		f.log.Warn("this --start-time was applied before, so the consumer resumes where it stopped; to go back again, pass a time one second earlier",
 			"consumer", f.cfg.Consumer, "after", f.handled.Seq)
 		f.cfg.StartTime = time.Time{}
@@ -114,14 +119,32 @@ func (f *Forwarder) rewind(ctx context.Context, v *view) error {
 	case v.keepsByInterest():
 		return refusef("it keeps messages only for its consumers, so going back would lose the waiting ones; pass --start-time with a new --consumer")
 	default:
-		r.Placed = true
-		err = f.place(ctx, v, from.Seq+1, from, r)
+		err = f.goBack(ctx, v, from, r)
 	}
 	if err != nil {
 		return err
 	}
 	f.cfg.StartTime = time.Time{}
 	f.log.Info("applied --start-time", "consumer", f.cfg.Consumer, "sequence", from.Seq+1, "before", f.handled.Seq+1)
+	return nil
+}
+
+// goBack replaces the consumer with one at an earlier position, and warns of the messages that it repeats.
+func (f *Forwarder) goBack(ctx context.Context, v *view, from position, r record) error {
+	r.Placed = true
+	pending, err := f.place(ctx, v, from.Seq+1, from, r)
+	if err != nil {
+		return err
+	}
+	added := pending - min(pending, v.waiting())
+	repeated := min(added, f.handled.Seq-from.Seq) // others may have arrived meanwhile
+	effect := "an event that has counted is a duplicate only among its key's last 1,024, and otherwise counts twice"
+	if f.cfg.CountAgain {
+		effect = "all of them count again"
+	}
+	if repeated > 0 {
+		f.log.Warn("going back repeats messages", "consumer", f.cfg.Consumer, "messages", repeated, "effect", effect)
+	}
 	return nil
 }
 
@@ -156,13 +179,14 @@ func startKey(at time.Time, countAgain bool) string {
 }
 
 // place creates the consumer, in place of any that exists: NATS cannot change a consumer's start, or reset it to before that.
-func (f *Forwarder) place(ctx context.Context, v *view, start uint64, from position, r record) error {
+// It returns how many messages the new one has.
+func (f *Forwarder) place(ctx context.Context, v *view, start uint64, from position, r record) (pending uint64, err error) {
 	if err := checkStream(&v.stream.Config); err != nil {
-		return err
+		return 0, err
 	}
 	if v.consumer != nil {
 		if err := f.consumer.remove(ctx); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	r.Instance, r.Handled = rand.Text(), &from

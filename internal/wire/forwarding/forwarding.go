@@ -130,7 +130,7 @@ func (r *Report) Rejection() *nats.Msg {
 
 // String describes the report, without its stream.
 func (r *Report) String() string {
-	if r.Reason == OtherMapping {
+	if !r.Reason.HasMessages() {
 		return "the forwarders of the consumer " + r.Consumer + " " + r.Reason.problem()
 	}
 	count, label := strconv.FormatUint(r.Count, 10)+" messages", "sequences"

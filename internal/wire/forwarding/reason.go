@@ -21,6 +21,8 @@ const (
 	SharedID   Reason = "shared_id"
 	// OtherMapping is a present fault rather than a past one. Its report has no messages, and is repeated while it lasts.
 	OtherMapping Reason = "other_mapping"
+	// ConsumerLost is the report of a forwarder whose consumer another installation has taken. It has no messages.
+	ConsumerLost Reason = "consumer_lost"
 )
 
 // codePrefix keeps the reasons apart from those for which a node rejects a message.
@@ -28,8 +30,11 @@ const codePrefix = "forward_"
 
 // Reasons returns all reasons.
 func Reasons() []Reason {
-	return []Reason{Unreadable, TooLarge, NoKey, NoName, NoColumn, Removed, SharedID, OtherMapping}
+	return []Reason{Unreadable, TooLarge, NoKey, NoName, NoColumn, Removed, SharedID, OtherMapping, ConsumerLost}
 }
+
+// HasMessages reports whether the reason concerns certain messages, rather than the forwarders themselves.
+func (r Reason) HasMessages() bool { return r != OtherMapping && r != ConsumerLost }
 
 // Code returns the reason as the stream REJECTED has it.
 func (r Reason) Code() string { return codePrefix + string(r) }
@@ -60,6 +65,8 @@ func (r Reason) problem() string {
 		return "had the messageId of an event with another name, which makes a duplicate"
 	case OtherMapping:
 		return "have different mapping flags, and take turns"
+	case ConsumerLost:
+		return "have lost it to another installation, which got the later messages"
 	default:
 		return "could not be read as an event"
 	}
@@ -85,6 +92,9 @@ func (r Reason) Remedy() string {
 			"Do not add --start-time: with new ids, the events that have counted would count twice" + unlessExpected
 	case OtherMapping:
 		return "give them the same flags, or each its own --consumer; during a rolling deploy, this needs no action"
+	case ConsumerLost:
+		return "unless you meant to move it, start this installation's forwarder with the --take-over and --start-time that its refusal names. " +
+			"Give the other installation its own --consumer"
 	default:
 		return "publish JSON or MessagePack objects, or leave these out with --subject" + unlessExpected
 	}

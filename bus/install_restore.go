@@ -48,27 +48,40 @@ func (c *Conn) Restoration() *Restoration { return &Restoration{conn: c} }
 
 // Check returns an error that wraps [ErrRestoreIncomplete] between Begin and End.
 func (r *Restoration) Check(ctx context.Context) error {
+	marker, err := r.marker(ctx)
+	if err != nil || marker == nil {
+		return err
+	}
+	return fmt.Errorf("%w (%s): wait for it, or run `usher restore FILE` again, with --replace on external servers or into an empty --data directory (docs/backup.md)",
+		ErrRestoreIncomplete, marker.Description)
+}
+
+// marker returns the configuration of the restore's marker, or nil if there is none.
+func (r *Restoration) marker(ctx context.Context) (*jetstream.StreamConfig, error) {
 	var marker jetstream.Stream
 	err := r.retry(ctx, "check for an unfinished restore", func() (err error) {
 		marker, err = r.conn.js.Stream(ctx, restoreMarker)
 		return err
 	})
 	if isMissing(err) {
-		return nil
+		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+	return &marker.CachedInfo().Config, nil
+}
+
+// Begin makes nodes refuse to start until End, with note in their error. It remembers the installation's id for
+// AssignIdentity. If an earlier restore did not end, its note and its id stay.
+func (r *Restoration) Begin(ctx context.Context, note string, replicas int) error {
+	id, err := r.replacedID(ctx)
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w (%s): wait for it, or run `usher restore FILE` again, with --replace on external servers or into an empty --data directory (docs/backup.md)",
-		ErrRestoreIncomplete, marker.CachedInfo().Config.Description)
-}
-
-// Begin makes nodes refuse to start until End, with note in their error. If an
-// earlier restore did not end, its note stays.
-func (r *Restoration) Begin(ctx context.Context, note string, replicas int) error {
 	return r.conn.ensureStreamWithin(ctx, jetstream.StreamConfig{
 		Name: restoreMarker, Description: note, Subjects: []string{keptErasures + "*"}, Replicas: replicas, MaxMsgsPerSubject: 1,
-		Discard: jetstream.DiscardNew,
+		Discard: jetstream.DiscardNew, Metadata: map[string]string{replacedIDKey: id},
 	}, markerBytes)
 }
 

@@ -13,7 +13,8 @@ import (
 )
 
 // Restore restores the backup onto servers that have no installation and reports its
-// progress. It needs a node's credentials. Destinations come back paused, unless [File.Moved] is set.
+// progress. It needs a node's credentials. Unless [File.Moved] is set, destinations come back
+// paused, and the installation gets a new id.
 //
 // The error wraps [ErrUnchanged] with a cause such as [ErrNotEmpty], [bus.ErrMapping],
 // [bus.ErrServerVersion] or nats.ErrPermissionViolation, or else [ErrUnfinished].
@@ -91,7 +92,7 @@ func (r *restorer) restoreEmpty(ctx context.Context) error {
 	return r.commit(context.WithoutCancel(ctx))
 }
 
-// load restores the file's streams, pauses their destinations and applies the erasure lists.
+// load restores the file's streams, assigns the id, pauses their destinations and applies the erasure lists.
 func (r *restorer) load(ctx context.Context) error {
 	if list := r.erasures.List; list != nil {
 		if err := r.conn.Restoration().KeepErasures(ctx, list); err != nil {
@@ -102,6 +103,9 @@ func (r *restorer) load(ctx context.Context) error {
 		return err
 	}
 	if !r.file.Moved {
+		if err := r.conn.Restoration().AssignIdentity(ctx); err != nil {
+			return err
+		}
 		if err := r.conn.Restoration().PauseTriggers(ctx, r.file.Manifest.Ended); err != nil {
 			return err
 		}

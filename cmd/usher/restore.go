@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 )
 
 // restoreWaitMax is how long a restore waits for external servers to start and elect a leader.
@@ -44,8 +45,11 @@ read from standard input into a temporary file, and checked before any change.
 
 Everything stored after the backup is lost, and credentials revoked or accounts
 removed since then work again. Producers can resend events: those already in the
-backup are deduplicated by messageId. For 'usher forward', it prints the time to
-pass as --start-time. Overdue exits are published at once.
+backup are deduplicated by messageId. Overdue exits are published at once.
+
+The installation gets a new id, so that a drill cannot take the consumer of
+production's 'usher forward'. --moved keeps the backup's id, and --replace that
+of the replaced installation. The output has the flags for each forwarder.
 
 Destinations come back paused, because the backup does not know who has had a
 message, or left, since. 'usher destinations resume' or 'skip' continues each.
@@ -86,7 +90,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 	f := cmd.Flags()
 	f.Lookup("nats").DefValue = "" // either this or --data is required
 	f.BoolVar(&flags.replace, "replace", false, "with --nats: replace the existing installation and all of its data")
-	f.BoolVar(&flags.copied, "copied", false, "the argument is a copy of a data directory: pause its destinations, in place")
+	f.BoolVar(&flags.copied, "copied", false, "the argument is a copy of a data directory: pause its destinations and give it a new id, in place")
 	f.BoolVar(&flags.moved, "moved", false, "FILE is from 'usher backup --stopped', and that node never runs again: pause nothing")
 	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup, or for - in the working directory")
 	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
@@ -240,13 +244,13 @@ func restoreOn(ctx context.Context, term *terminal, conn *bus.Conn, file *backup
 	}
 	ctx = context.WithoutCancel(ctx) // the restore has succeeded
 	if flags.installation != "" {
-		if err := conn.Rename(ctx, flags.installation); err != nil {
+		if err := conn.Restoration().SetName(ctx, flags.installation); err != nil {
 			term.say("warning: the installation has the backup's name (docs/scale.md#staging): %v", err)
 		}
 	}
 	if !file.Moved {
 		reportRestored(ctx, term, conn)
-		term.say("%s", describeForwarding(&file.Manifest))
+		term.say("%s", describeForwarding(&file.Manifest, flags.replace))
 	}
 	if inst, err := conn.Installation(ctx); err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
 		term.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
@@ -324,17 +328,36 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 // assumedLag is how far behind a forwarder is taken to have been, if a backup lacks its position.
 const assumedLag = time.Minute
 
-// describeForwarding says from when `usher forward` must repeat messages.
-func describeForwarding(m *backup.Manifest) string {
+// describeForwarding says from when `usher forward` must repeat messages. Unless the restore has replaced an
+// installation, its id is new, and the flags depend on whether the original still runs.
+func describeForwarding(m *backup.Manifest, replaced bool) string {
+	const order = "stop each `usher forward` before you start the nodes"
 	if len(m.Forwarders) == 0 {
-		return fmt.Sprintf("if you run `usher forward`, restart it with --start-time %s, or earlier if it was stopped or behind at that time",
-			m.Begun.Add(-assumedLag).UTC().Format(time.RFC3339))
+		text := fmt.Sprintf("if you forward a stream, %s. Then start it with --start-time %s, or earlier if it was stopped or behind at that time",
+			order, m.Begun.Add(-assumedLag).UTC().Format(time.RFC3339))
+		if replaced {
+			return text
+		}
+		return text + ". In a drill, leave the original's running, and give this one's another --consumer. " +
+			"After a real loss, add the --take-over CODE that its refusal names"
 	}
-	lines := []string{"the backup lacks what was forwarded since; restart each `usher forward` with its time:"}
+	var lost, drill []string
 	for _, f := range m.Forwarders {
-		lines = append(lines, fmt.Sprintf("  stream %s, consumer %s: --start-time %s", oneLine(f.Stream), oneLine(f.Consumer), f.From.UTC().Format(time.RFC3339Nano)))
+		consumer, from := oneLine(f.Consumer), f.From.UTC().Format(time.RFC3339Nano)
+		label := fmt.Sprintf("  stream %s, consumer %s:", oneLine(f.Stream), consumer)
+		lost = append(lost, fmt.Sprintf("%s --start-time %s", label, from))
+		drill = append(drill, fmt.Sprintf("%s --consumer %s-drill --start-time %s", label, consumer, from))
 	}
-	return strings.Join(lines, "\n")
+	if replaced {
+		return "the backup lacks what was forwarded since; " + order + ", and then start it with its time:\n" + strings.Join(lost, "\n")
+	}
+	return strings.Join([]string{
+		"the backup lacks what was forwarded since, and this installation has a new id",
+		"in a drill, leave the original's forwarders running, and start further ones for this installation with:",
+		strings.Join(drill, "\n"),
+		"after a real loss, " + order + ". Then start it with its time, and the --take-over CODE that its refusal names:",
+		strings.Join(lost, "\n"),
+	}, "\n")
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.
@@ -343,7 +366,17 @@ func restoreCopy(ctx context.Context, term *terminal, flags *connFlags, dir stri
 		if err := conn.Restoration().PauseTriggers(ctx, time.Time{}); err != nil {
 			return err
 		}
+		if err := conn.Restoration().AssignIdentity(ctx); err != nil {
+			return err
+		}
+		var copied backup.Manifest
+		if _, err := conn.Records(forwarding.RecordKind).GetJSON(ctx, forwarding.PositionsKey, &copied.Forwarders); err != nil {
+			return err
+		}
 		reportRestored(ctx, term, conn)
+		if len(copied.Forwarders) > 0 {
+			term.say("%s", describeForwarding(&copied, false))
+		}
 		term.print("%s is ready for `usher serve --data`", dir)
 		return nil
 	})

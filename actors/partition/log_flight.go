@@ -167,7 +167,7 @@ const (
 
 // deadlinesMin is how many deadlines a message fires even without capacity, so that a
 // backlog of events delays deadlines but cannot starve them. Visitors come first, and the others also
-// wait while the publisher is crowded.
+// wait while their own deferrable transitions fill the share.
 const deadlinesMin = 2
 
 // pendingMax is the amount of pending work at which reading pauses.

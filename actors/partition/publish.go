@@ -29,6 +29,7 @@ type publisher struct {
 
 	unacked    int    // sum of entry.unacked
 	deferrable int    // of those, the transitions whose unanswered request may be waiting for its turn
+	deadlines  int    // of those, the ones that a deadline caused
 	attempts   uint64 // ID of the last Publish or ReadRegister; none is reused
 
 	last     StoredTransition // the acknowledged transition with the highest sequence

@@ -11,6 +11,7 @@ import (
 //
 // A deferred request is only a slow one, so rules 4 and 6 hold as ever. It keeps its user in memory and its message
 // in flight, and therefore the jobs that cause such requests wait while there are many: see [publisher.crowded].
+// Deadlines count only their own requests, because nothing makes a producer of trait updates wait.
 
 // DeferringBus is a [Bus] that may delay a [Publish] or [ReadRegister] that is deferrable. A machine needs one if
 // [Config.Defer] is set.
@@ -48,6 +49,9 @@ func (pb *publisher) markDeferrable(e *entry, r *memberRecord) bool {
 	}
 	p.deferrable = true
 	pb.deferrable++
+	if p.cause() == nil {
+		pb.deadlines++
+	}
 	return true
 }
 
@@ -59,6 +63,9 @@ func (pb *publisher) unmarkDeferrable(p *publication) bool {
 	}
 	p.deferrable = false
 	pb.deferrable--
+	if p.cause() == nil {
+		pb.deadlines--
+	}
 	return true
 }
 
@@ -90,5 +97,5 @@ func (pb *publisher) expediteAll() {
 	}
 }
 
-// crowded reports whether so many requests may be waiting that background work should add none.
+// crowded reports whether so many requests may be waiting that a sweep should add none.
 func (pb *publisher) crowded() bool { return pb.deferrable >= pb.m.timers.share() }

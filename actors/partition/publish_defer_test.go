@@ -38,9 +38,15 @@ func (d *deferring) do(format string, args ...any) (effects []string) {
 // exit finishes the load of an old member whose input is held, and reports whether their exit is deferrable.
 func (d *deferring) exit(key string) bool {
 	d.Helper()
+	return d.exitAt(key, 1)
+}
+
+// exitAt is exit with the sequence in the exit's position.
+func (d *deferring) exitAt(key string, seq int) bool {
+	d.Helper()
 	d.do("snapshot key=%s at=900 seq=0 revision=1 audience=vip register=7 n=1 kind=entered", key)
 	d.do("activated key=%s", key)
-	d.do("stepped key=%s exited=vip at=2000 seq=1", key)
+	d.do("stepped key=%s exited=vip at=2000 seq=%d", key, seq)
 	effects := d.do("register audience=vip key=%s seq=7 n=1 kind=entered at=900", key)
 	i := slices.IndexFunc(effects, func(e string) bool { return strings.HasPrefix(e, "publish key="+key) })
 	if i < 0 {
@@ -132,6 +138,48 @@ func TestVisitorsDeadlinePassesThoseOfOldMembers(t *testing.T) {
 				t.Errorf("got %q, want a load only of a passivated visitor", got)
 			}
 		})
+	}
+}
+
+func TestDeadlinesKeepTheirShareDuringABurstOfTraitUpdates(t *testing.T) {
+	t.Parallel()
+	const share, updates = 256, 600
+	d := newDeferring(t, "undone=8192")
+	heads := make([]partition.SnapshotHead, 2*share)
+	for i := range heads {
+		key := membership.UserKey(fmt.Sprintf("old-%03d", i))
+		heads[i] = partition.SnapshotHead{Key: key, Next: 2000, Evaluation: rules.EvaluationVersion}
+	}
+	d.machine.Step(partition.SnapshotsScanned{Scan: 1, Done: true, Heads: heads})
+	seq := 0
+	update := func(at int) (fired int) {
+		seq++
+		key := fmt.Sprint("synced-", seq)
+		for _, effect := range d.do("traits key=%s seq=%d at=%d", key, seq, at) {
+			if strings.HasPrefix(effect, "ReadSnapshot{Key:old-") {
+				fired++
+			}
+		}
+		if !d.exitAt(key, seq) {
+			t.Fatalf("the exit of %s is not deferrable", key)
+		}
+		return fired
+	}
+	for range updates {
+		update(1500)
+	}
+	if fired := update(2000); fired != share {
+		t.Fatalf("got %d deadlines fired while %d exits of trait updates wait, want %d", fired, updates, share)
+	}
+	for _, old := range heads[:share] {
+		d.exit(string(old.Key))
+	}
+	if fired := update(2001); fired != 0 {
+		t.Errorf("got %d deadlines fired while their exits fill the share, want 0", fired)
+	}
+	d.do("query key=%s id=1", heads[0].Key) // which releases that user's exit
+	if fired := update(2002); fired == 0 {
+		t.Error("got no deadline fired after one of their exits was released")
 	}
 }
 

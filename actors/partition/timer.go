@@ -42,7 +42,7 @@ func (tm *timers) fireDue(f *flight) {
 		tm.m.publisher.expedite(e)
 		left--
 	}
-	for ; left > 0 && !tm.m.publisher.crowded(); left-- {
+	for ; left > 0 && tm.m.publisher.deadlines < tm.share(); left-- {
 		key, ok := tm.others.due(tick.At)
 		if !ok {
 			return
@@ -67,9 +67,11 @@ const (
 // share returns the partition's share of deadlineWorkMax.
 func (tm *timers) share() int { return max(deadlineWorkMax/tm.m.cfg.Partitions, deadlineShareMin) }
 
-// spareWork returns the unused part of the share.
+// spareWork returns the unused part of the share. The deferrable transitions of other causes use none of it.
 func (tm *timers) spareWork() int {
-	return tm.share() - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
+	pb := &tm.m.publisher
+	transitions := pb.unacked - pb.deferrable + pb.deadlines
+	return tm.share() - tm.m.cache.loading - tm.m.cache.evicting - transitions
 }
 
 // spareForVisitors is spareWork with the visitors' reserve. That ends before their own saves could pause reading.

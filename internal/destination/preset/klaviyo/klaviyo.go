@@ -10,7 +10,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -74,7 +73,7 @@ func identifiers() []string {
 // isHistory reports whether an operator's action, not the user's, led to a message.
 // Klaviyo records such an event without starting flows.
 func isHistory(m *outbound.Message) bool {
-	return m.Initial || m.Imported || m.Cause == usher.CauseRuleChanged || m.Cause == usher.CauseReconciled
+	return m.Initial || !m.Live
 }
 
 func encode(m *outbound.Message, needsNumber bool) ([]byte, error) {

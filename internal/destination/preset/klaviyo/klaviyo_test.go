@@ -136,10 +136,15 @@ func TestHistoryStartsNoFlow(t *testing.T) {
 		{cause: usher.CauseEvent, imported: true, want: true},
 		{cause: usher.CauseRuleChanged, want: true},
 		{cause: usher.CauseReconciled, want: true},
+		{cause: usher.CauseImport, want: true},
 		{cause: usher.CauseRuleChanged, mapped: map[string]any{"backfill": false}},
 	} {
-		r, transition := subject(c.mapped).Start(t), conformance.Transition(t, usher.Entered, "ann", nil)
-		transition.Cause, transition.Imported = c.cause, c.imported
+		r, transition := subject(c.mapped).Start(t), new(usher.Transition)
+		const format = `{"type": "exited", "audience": "cart", "key": "ann", "userId": "ann", "n": 2, "position": %q,
+			"at": "2026-11-23T10:00:00.123Z", "cause": %q, "imported": %t}`
+		if err := transition.UnmarshalJSON(fmt.Appendf(nil, format, conformance.Position, c.cause, c.imported)); err != nil {
+			t.Fatal(err)
+		}
 		encode := r.Encode
 		if c.initial {
 			encode = r.EncodeInitial

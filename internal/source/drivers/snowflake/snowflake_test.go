@@ -173,7 +173,7 @@ func TestSnowflakeDriverLeavesHomeAlone(t *testing.T) {
 	}
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSnowflakeErrorsHaveNoSecrets$")
 	child.Env = append(os.Environ(), "HOME="+home, "TMPDIR="+home, "SF_CLIENT_CONFIG_FILE="+invalid,
-		"SF_TEMPORARY_CREDENTIAL_CACHE_DIR=", "XDG_CACHE_DIR=", "SF_DISABLE_MINICORE=", "GITHUB_ACTIONS=")
+		"SF_TEMPORARY_CREDENTIAL_CACHE_DIR=", "XDG_CACHE_HOME=", "SF_DISABLE_MINICORE=", "GITHUB_ACTIONS=")
 	if said, err := child.CombinedOutput(); err != nil || !strings.HasPrefix(string(said), "PASS\n") {
 		t.Errorf("%v: %s", err, said)
 	}

@@ -141,9 +141,9 @@ func destinationCommands(s *destination.Service) []api.Query {
 				return result, destinationError(err)
 			}),
 		api.NewQuery(api.Spec{Subject: destination.SubjectRedrive, Summary: "Retry a destination's dead letters"},
-			func(ctx context.Context, c *destination.Command) (*destination.Redriven, error) {
-				result, err := s.RedriveAs(ctx, c.Actor(), c.Name)
-				return result, destinationError(err)
+			func(ctx context.Context, c *destination.RedriveCommand) (*destination.RedriveRound, error) {
+				result, err := s.RedriveAs(ctx, c.Actor(), c.Name, c.Tried...)
+				return result.Round(), destinationError(err)
 			}),
 		api.NewQuery(api.Spec{Subject: destination.SubjectDiscard, Summary: "Delete a destination's dead letters"},
 			func(ctx context.Context, c *destination.Command) (*destination.Discarded, error) {

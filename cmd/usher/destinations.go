@@ -135,8 +135,9 @@ workers are still handling them.`,
 	}
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the counts as a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		total, err := destination.RedriveAll(func() (*destination.Redriven, error) {
-			return askNodeOnce[destination.Redriven](ctx, svc.Conn(), destination.SubjectRedrive, destination.Command{Name: args[0], By: cliActor().Name})
+		total, err := destination.RedriveAll(func(tried []uint64) (*destination.RedriveRound, error) {
+			request := destination.RedriveCommand{Command: destination.Command{Name: args[0], By: cliActor().Name}, Tried: tried}
+			return askNodeOnce[destination.RedriveRound](ctx, svc.Conn(), destination.SubjectRedrive, request)
 		})
 		if total == nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -156,6 +157,48 @@ func TestRedriveOutlastsItsCall(t *testing.T) {
 	}
 	g.expect(g.take("ann exited"), work.Ack, "")
 	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 0 && s.Pending == 0 })
+}
+
+func TestRedriveOfSeveralRoundsTriesEachDeadLetterOnce(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "ack_wait: 1h")
+	for i, user := range []string{"ann", "bob", "cy"} {
+		g.track(g.name, user)
+		g.expect(g.take(user+" entered"), work.Term, "")
+		g.await(g.name, func(s *destination.Status) bool { return int(s.DeadLetters) == i+1 })
+	}
+	round := func(ctx context.Context, tried []uint64) <-chan *destination.RedriveRound {
+		done := make(chan *destination.RedriveRound, 1)
+		go func() {
+			result, err := g.service.Redrive(ctx, g.name, tried...)
+			if err != nil {
+				t.Error(err)
+			}
+			done <- result.Round()
+		}()
+		return done
+	}
+	ctx, endRound := context.WithCancel(t.Context())
+	done := round(ctx, nil)
+	g.expect(g.take("ann entered"), work.Term, "")
+	endRound()
+	first := <-done
+
+	g.site = siteOf(t, join(), g.client) // this node passes the round on
+	done = round(t.Context(), first.Tried)
+	var attempts atomic.Int32
+	g.work(1, func(_ context.Context, transition usher.Transition) error {
+		if transition.Key == "ann" {
+			attempts.Add(1)
+		}
+		return nil
+	})
+	if got := <-done; attempts.Load() != 0 || got.Sent != 2 || got.Failed != 1 || got.Untried != 0 {
+		t.Errorf("got %+v and %d further attempts for ann, want 2 sent, 1 failed and none", got, attempts.Load())
+	}
+	if got := <-round(t.Context(), nil); got.Sent != 1 {
+		t.Errorf("a new redrive: got %+v, want ann's sent", got)
+	}
 }
 
 func TestGroupIsTestedWhileNoNodeHasThePin(t *testing.T) {

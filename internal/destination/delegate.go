@@ -31,10 +31,12 @@ const (
 type task struct {
 	Name  string        `json:"name"`
 	Batch []preset.Item `json:"batch,omitempty"`
+	Tried []uint64      `json:"tried,omitempty"` // as in a [RedriveCommand]
 }
 
 type taskResult struct {
 	Redriven Redriven      `json:"redriven"`
+	Tried    []uint64      `json:"tried,omitempty"` // as in a [RedriveRound]
 	Response *TestResponse `json:"response,omitempty"`
 	Error    string        `json:"error,omitempty"`
 }
@@ -61,7 +63,7 @@ func (s *Service) permitted(ctx context.Context, cfg *preset.Config) error {
 
 // delegate has another node perform a task that this one may not. It returns nil, without an
 // error, if this node is to try.
-func (s *Service) delegate(ctx context.Context, d *stored, batch []preset.Item) (*taskResult, error) {
+func (s *Service) delegate(ctx context.Context, d *stored, t task) (*taskResult, error) {
 	if d.invalid != nil || len(s.peers()) < 2 || s.permitted(ctx, &d.Destination) == nil {
 		return nil, nil // the attempt reports it
 	}
@@ -76,7 +78,8 @@ func (s *Service) delegate(ctx context.Context, d *stored, batch []preset.Item) 
 	// The other node's own limit ends a redrive, and its result is still wanted then.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), redriveTimeout+stopGrace+callTimeout)
 	defer cancel()
-	body, _ := json.Marshal(task{name, batch}) // it has no value that can fail
+	t.Name = name
+	body, _ := json.Marshal(t) // it has no value that can fail
 	m, err := nc.RequestWithContext(ctx, volunteer, body)
 	result := new(taskResult)
 	if err == nil {
@@ -181,19 +184,20 @@ func (s *Service) perform(ctx context.Context, request []byte) (result taskResul
 	case len(t.Batch) > 0:
 		result.Response, err = s.sendTest(ctx, &d.Destination, t.Batch)
 	default:
-		result.Redriven, err = s.redriveHere(ctx, d)
+		result.Redriven, err = s.redriveHere(ctx, d, t.Tried)
+		result.Tried = result.Redriven.Round().Tried
 	}
 	return result, err
 }
 
-func (s *Service) redriveHere(ctx context.Context, d *stored) (Redriven, error) {
+func (s *Service) redriveHere(ctx context.Context, d *stored, tried []uint64) (Redriven, error) {
 	e, err := s.engine(d)
 	if err != nil {
 		return Redriven{}, control.Refusef(control.CodeInvalid, "destination %s cannot run on this node: %v", d.Destination.Name, err)
 	}
 	defer e.Close()
 	if d.group() {
-		return s.redriveGroup(ctx, e)
+		return s.redriveGroup(ctx, e, tried)
 	}
-	return e.Redrive(ctx)
+	return e.Redrive(ctx, tried...)
 }

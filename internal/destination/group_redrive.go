@@ -36,7 +36,7 @@ type groupRedrive struct {
 }
 
 // redriveGroup starts or continues a group's redrive, and returns its counts since the last call.
-func (s *Service) redriveGroup(ctx context.Context, e *Engine) (Redriven, error) {
+func (s *Service) redriveGroup(ctx context.Context, e *Engine, tried []uint64) (Redriven, error) {
 	g := e.jobs
 	select {
 	case g.redriving <- struct{}{}:
@@ -45,7 +45,7 @@ func (s *Service) redriveGroup(ctx context.Context, e *Engine) (Redriven, error)
 		return Redriven{}, control.Refusef(control.CodeInvalid, "another redrive of %s is running: try again later", e.cfg.Destination.Name)
 	}
 	if r := g.redrive; r == nil || r.ended() && time.Since(r.endedAt) > redriveKeptFor {
-		started, err := s.startRedrive(ctx, e)
+		started, err := s.startRedrive(ctx, e, tried)
 		if err != nil {
 			return Redriven{}, err
 		}
@@ -60,12 +60,12 @@ func (s *Service) redriveGroup(ctx context.Context, e *Engine) (Redriven, error)
 	return r.report(), r.err
 }
 
-func (s *Service) startRedrive(ctx context.Context, e *Engine) (*groupRedrive, error) {
+func (s *Service) startRedrive(ctx context.Context, e *Engine, tried []uint64) (*groupRedrive, error) {
 	c := s.awaitClaim(ctx, &e.cfg)
 	if c == nil {
 		return nil, control.Refusef(control.CodeInvalid, "the node is stopping, or cannot reach the others: redrive %s again", e.cfg.Destination.Name)
 	}
-	opened, err := e.newRedrive(ctx)
+	opened, err := e.newRedrive(ctx, tried)
 	if err != nil {
 		return nil, err
 	}

@@ -68,6 +68,8 @@ type groupJobs struct {
 type job struct {
 	runningJob
 	takeBack context.CancelFunc
+	// limit calls takeBack. It is nil unless the group hands out nothing more. The group's mutex guards it.
+	limit *time.Timer
 }
 
 // runningJob is what other nodes learn of a job that has not ended.
@@ -202,7 +204,21 @@ func (g *groupJobs) takeBackAll(delay time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, j := range g.running {
-		time.AfterFunc(delay, j.takeBack)
+		if j.limit == nil {
+			j.limit = time.AfterFunc(delay, j.takeBack)
+		}
+	}
+}
+
+// keepAll undoes takeBackAll for the jobs that still run.
+func (g *groupJobs) keepAll() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, j := range g.running {
+		if j.limit != nil {
+			j.limit.Stop()
+			j.limit = nil
+		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
 func TestOnlyAPauseTakesJobsBack(t *testing.T) {
@@ -22,6 +24,30 @@ func TestOnlyAPauseTakesJobsBack(t *testing.T) {
 		pass(time.Second)
 		if early != nil || hung.Err() == nil || resumed.Err() != nil {
 			t.Errorf("got %v before and %v after 30 s, and %v for a later job; want only the second", early, hung.Err(), resumed.Err())
+		}
+	})
+}
+
+func TestResumeKeepsRunningJobs(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		r := &runner{Service: &Service{jobs: newNodeJobs()}}
+		running := &stored{Config: storedConfig(preset.Config{Name: "mailer", To: preset.Workers})}
+		paused := *running
+		paused.channelState.Paused = true
+		g := r.jobs.of(running.generation())
+		long, _ := g.begin(g.currentTenure(), runningJob{Seq: 1, Key: "ann"})
+		r.limitJobs(&paused)
+		r.limitJobs(&paused) // as after an edit
+		pass(2 * time.Second)
+		r.limitJobs(running)
+		pass(time.Hour)
+		if long.Err() != nil {
+			t.Fatal("a pause of 2 s has taken the job back")
+		}
+		r.limitJobs(&paused)
+		pass(takeBackAfter)
+		if long.Err() == nil {
+			t.Error("a second pause has not taken the job back")
 		}
 	})
 }
@@ -84,9 +110,23 @@ func TestRedriveAllWaitsForBusyWorkers(t *testing.T) {
 		{"no worker", []Redriven{{Untried: 2}}, ", 2 not tried"},
 	} {
 		rounds := c.rounds
-		total, err := RedriveAll(func() (*Redriven, error) { return new(shift(&rounds)), nil })
+		total, err := RedriveAll(func([]uint64) (*RedriveRound, error) { return &RedriveRound{Redriven: shift(&rounds)}, nil })
 		if err != nil || len(rounds) > 0 || total.Unsent() != c.want {
 			t.Errorf("%s: got %q and %v with %d rounds left, want %q after the last", c.name, total.Unsent(), err, len(rounds), c.want)
 		}
+	}
+}
+
+func TestRedriveAllNamesEveryFailureOfEarlierRounds(t *testing.T) {
+	t.Parallel()
+	unfinished := Redriven{Sent: 1, Untried: 1}
+	rounds := []RedriveRound{{unfinished, []uint64{7}}, {unfinished, []uint64{7, 3}}, {unfinished, nil}, {}}
+	var got []uint64
+	_, err := RedriveAll(func(tried []uint64) (*RedriveRound, error) {
+		got = tried
+		return new(shift(&rounds)), nil
+	})
+	if want := []uint64{3, 7}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v in the last round, and %v; want %v", got, err, want)
 	}
 }

@@ -77,21 +77,27 @@ func (s *Service) DiscardAs(ctx context.Context, actor control.Actor, name strin
 }
 
 // RedriveAs is [Service.Redrive] with an audit record, for at most 20 seconds.
-func (s *Service) RedriveAs(ctx context.Context, actor control.Actor, name string) (*Redriven, error) {
+func (s *Service) RedriveAs(ctx context.Context, actor control.Actor, name string, tried ...uint64) (*Redriven, error) {
 	var result Redriven
 	err := s.audited(ctx, actor, "redrive", name, func(*stored) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, redriveTimeout)
 		defer cancel()
-		result, err = s.Redrive(ctx, name)
+		result, err = s.Redrive(ctx, name, tried...)
 		return err
 	})
 	return &result, err
 }
 
-// Command is a request on [SubjectRedrive] or [SubjectDiscard], and the start of one on [SubjectTest].
+// Command is a request on [SubjectDiscard], and the start of one on [SubjectRedrive] or [SubjectTest].
 type Command struct {
 	Name string `json:"name"`
 	By   string `json:"by,omitempty" maxLength:"200" doc:"The user of the usher command, for the audit log."`
+}
+
+// RedriveCommand is a request on [SubjectRedrive].
+type RedriveCommand struct {
+	Command
+	Tried []uint64 `json:"tried,omitempty" doc:"Those of all earlier responses. They are not attempted again."`
 }
 
 // TestCommand is a request on [SubjectTest].

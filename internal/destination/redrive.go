@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,6 +24,8 @@ const (
 	// redriveFailuresMax is how many dead letters may fail, without a success,
 	// before a redrive gives up.
 	redriveFailuresMax = 10_000
+	// triedMax bounds the sequences that RedriveAll passes to a round, so that they fit a request.
+	triedMax = 50_000
 	// deadLetterAckWait is how long a fetched dead letter is kept from other callers.
 	deadLetterAckWait = 30 * time.Second
 	// quietRoundsMax is how many rounds in a row RedriveAll waits for workers, none of whom finishes.
@@ -40,6 +43,20 @@ type Redriven struct {
 
 	// Err is the cause of LastError.
 	Err error `json:"-"`
+
+	// tried has the sequences of the transitions that this redrive attempted, and that failed.
+	tried []uint64
+}
+
+// RedriveRound is the response on [SubjectRedrive].
+type RedriveRound struct {
+	Redriven
+	Tried []uint64 `json:"tried,omitempty" doc:"The dead letters that this request attempted, and that failed."`
+}
+
+// Round returns the result with what a later round needs.
+func (r *Redriven) Round() *RedriveRound {
+	return &RedriveRound{Redriven: *r, Tried: r.tried[:min(len(r.tried), triedMax)]}
 }
 
 // Unsent returns the rest of a summary that begins with the number sent, such as
@@ -81,6 +98,7 @@ type redrive struct {
 	scheduler *scheduler
 	began     uint64        // see beganKey
 	idle      chan struct{} // has a value when open falls to 0
+	tried     []uint64      // the sequences that failed in earlier rounds, sorted
 
 	mu     sync.Mutex
 	result Redriven
@@ -92,9 +110,9 @@ type redrive struct {
 
 // Redrive makes one more attempt at each dead letter that is still the last transition of its membership, and
 // drops the others. When ctx ends it returns the counts so far. The error is about NATS; failed deliveries
-// are in the result.
-func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
-	r, err := e.newRedrive(ctx)
+// are in the result. The tried ones have failed in an earlier round, and count as failed without an attempt.
+func (e *Engine) Redrive(ctx context.Context, tried ...uint64) (Redriven, error) {
+	r, err := e.newRedrive(ctx, tried)
 	if err != nil {
 		return Redriven{}, err
 	}
@@ -104,13 +122,14 @@ func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
 }
 
 // newRedrive returns a redrive of the dead letters that exist now. Its scheduler has no lease yet.
-func (e *Engine) newRedrive(ctx context.Context) (*redrive, error) {
+func (e *Engine) newRedrive(ctx context.Context, tried []uint64) (*redrive, error) {
 	letters, err := e.deadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
 	info := letters.CachedInfo()
 	r := &redrive{Engine: e, letters: letters, idle: make(chan struct{}, 1), unsettled: make(map[uint64]string)}
+	r.tried = slices.Sorted(slices.Values(tried))
 	if err := r.readMetadata(ctx); err != nil {
 		return nil, err
 	}
@@ -174,7 +193,7 @@ func (r *redrive) readMetadata(ctx context.Context) error {
 // feed passes the dead letters to the scheduler, a chunk at a time.
 func (r *redrive) feed(ctx context.Context) error {
 	// Between chunks no request is in flight, so the result needs no lock.
-	for r.result.Untried > 0 && (r.result.Sent > 0 || r.result.Failed < redriveFailuresMax) {
+	for r.result.Untried > 0 && (r.result.Sent > 0 || len(r.result.tried) < redriveFailuresMax) {
 		batch, err := r.letters.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
 		if err != nil {
 			return fmt.Errorf("read the dead letters: %w", err)
@@ -212,7 +231,7 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 	}
 	d := &delivery{reply: m.Reply(), onlyCurrent: true, initial: letter.Seq <= r.began}
 	if !r.take(letter.Seq, d.reply) {
-		return nil, nil // it failed in this redrive, and the ack wait has passed
+		return nil, nil // it has had its attempt
 	}
 	var err error
 	if d.record, err = r.filter.read(ctx, query{Seq: letter.Seq}); err != nil {
@@ -229,7 +248,8 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 	return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
 }
 
-// take notes a fetched dead letter, and reports whether it is new.
+// take notes a fetched dead letter, and reports whether it is untried. One that has failed in this round is fetched
+// again once the ack wait has passed.
 func (r *redrive) take(seq uint64, reply string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,6 +257,11 @@ func (r *redrive) take(seq uint64, reply string) bool {
 		return false
 	}
 	r.unsettled[seq] = reply
+	if _, tried := slices.BinarySearch(r.tried, seq); tried {
+		r.result.Untried--
+		r.result.Failed++
+		return false
+	}
 	return true
 }
 
@@ -282,6 +307,7 @@ func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 		switch r.result.Untried--; {
 		case o.failure != "":
 			r.result.Failed++
+			r.result.tried = append(r.result.tried, o.seq)
 			continue
 		case o.skip != "":
 			r.result.Skipped[o.skip]++
@@ -299,10 +325,12 @@ func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 }
 
 // RedriveAll repeats a redrive while it makes progress, and for a while longer if workers are handling dead letters.
-// With an error it returns the totals so far, if any.
-func RedriveAll(redrive func() (*Redriven, error)) (total *Redriven, err error) {
+// Each round gets the dead letters that have failed in the earlier ones. With an error it returns the totals so far,
+// if any.
+func RedriveAll(redrive func(tried []uint64) (*RedriveRound, error)) (total *Redriven, err error) {
+	var tried []uint64
 	for quiet := 0; ; {
-		round, err := redrive()
+		round, err := redrive(tried)
 		if err != nil {
 			return total, err
 		}
@@ -323,7 +351,11 @@ func RedriveAll(redrive func() (*Redriven, error)) (total *Redriven, err error) 
 			quiet = 0
 		}
 		awaitsWorkers := round.Running > 0 && quiet < quietRoundsMax
-		if round.Untried == 0 || settled == 0 && !awaitsWorkers {
+		stalled := settled == 0 && !awaitsWorkers
+		tried = append(tried, round.Tried...)
+		slices.Sort(tried)
+		tried = slices.Compact(tried) // a group's rounds may continue one redrive
+		if round.Untried == 0 || stalled || len(tried) >= triedMax {
 			return total, nil
 		}
 	}

@@ -117,9 +117,7 @@ func (r *runner) reconcile(ctx context.Context) error {
 			r.workers[name] = old
 			continue
 		}
-		if d.paused() || !d.group() {
-			r.takeBackJobs(d)
-		}
+		r.limitJobs(d)
 		working, stop := context.WithCancel(ctx)
 		w := &worker{version: version, stop: stop, done: make(chan struct{})}
 		r.workers[name] = w
@@ -151,10 +149,14 @@ func (r *runner) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// takeBackJobs limits the running jobs of a destination that hands out no more.
-func (r *runner) takeBackJobs(d *stored) {
-	if g := r.jobs.all()[d.generation()]; g != nil {
+// limitJobs limits the running jobs of a destination that hands out no more, and lifts the limit once it does again.
+func (r *runner) limitJobs(d *stored) {
+	switch g := r.jobs.all()[d.generation()]; {
+	case g == nil:
+	case d.paused() || !d.group():
 		g.takeBackAll(takeBackAfter)
+	default:
+		g.keepAll()
 	}
 }
 

@@ -270,7 +270,7 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 }
 
 // Redrive calls [Engine.Redrive] for a stored destination, even a paused one. It refuses while its channel is paused.
-func (s *Service) Redrive(ctx context.Context, name string) (Redriven, error) {
+func (s *Service) Redrive(ctx context.Context, name string, tried ...uint64) (Redriven, error) {
 	d, err := s.find(ctx, name)
 	if err != nil {
 		return Redriven{}, err
@@ -278,14 +278,15 @@ func (s *Service) Redrive(ctx context.Context, name string) (Redriven, error) {
 	if d.channelState.Paused {
 		return Redriven{}, control.Refusef(control.CodeInvalid, "channel %s is paused: resume it before you redrive %s", d.Destination.Channel, name)
 	}
-	result, err := s.delegate(ctx, d, nil)
+	result, err := s.delegate(ctx, d, task{Tried: tried})
 	switch {
 	case err != nil:
 		return Redriven{}, err
 	case result != nil:
+		result.Redriven.tried = result.Tried
 		return result.Redriven, nil
 	}
-	return s.redriveHere(ctx, d)
+	return s.redriveHere(ctx, d, tried)
 }
 
 func (s *Service) engine(d *stored) (e *Engine, err error) {

@@ -79,7 +79,7 @@ func (s *Service) test(ctx context.Context, actor control.Actor, d *stored, o Te
 		return result, err
 	}
 	err = s.control.Audited(ctx, actor, auditEntry("test", d.Destination.Name), func() error {
-		elsewhere, err := s.delegate(ctx, d, batch)
+		elsewhere, err := s.delegate(ctx, d, task{Batch: batch})
 		if elsewhere != nil {
 			result.Response = elsewhere.Response
 		} else if err == nil {

@@ -115,7 +115,7 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) { return askRecipient(ctx, nc, r) }
 	e.filter.attributes = readsUser(cfg.Sender)
 	if cfg.Sender != nil {
-		e.filter.joins = cfg.Sender.Limits().JoinsIdentities
+		e.filter.adapt(cfg.Sender.Limits())
 	}
 	if cfg.group() {
 		e.filter.ahead = &readAhead{read: e.storedSequences}

@@ -26,6 +26,8 @@ type filter struct {
 	joins bool // the receiver merges anonymous IDs into users
 	read  reader
 	ahead *readAhead // nil unless it is a worker group's
+	// stateOnly is set if the receiver needs only a membership's last transition. See [preset.Limits.Spacing].
+	stateOnly bool
 	// keyFields are the carried fields by which a mirror's receiver finds a person, if not by ID.
 	keyFields []string
 	byID      bool // the receiver needs no exit when an address changes
@@ -47,6 +49,11 @@ type filter struct {
 	scheduler  atomic.Pointer[scheduler]
 	readDenied atomic.Bool
 	skipUntil  atomic.Int64 // the switches' later SkipUntil in Unix milliseconds; 0 or less for none
+}
+
+// adapt notes what the receiver does with the transitions.
+func (f *filter) adapt(limits preset.Limits) {
+	f.joins, f.stateOnly = limits.JoinsIdentities, limits.Spacing > 0
 }
 
 // verdict has one of send, skip and wait set.
@@ -156,7 +163,7 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 		return verdict{skip: SkipErased}, err
 	case f.isKeyedExit(d):
 		return f.keyedExit(ctx, d, last)
-	case last.seq != d.seq && (d.onlyCurrent || f.precedesSkip(d.record)):
+	case last.seq != d.seq && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaceable(d.record)):
 		return verdict{skip: SkipSuperseded}, nil
 	case f.joins && d.isMerge(usher.Exited):
 		return f.mergeExit(ctx, d)
@@ -165,6 +172,12 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 		return verdict{skip: SkipMerged}, nil
 	}
 	return verdict{send: d.record}, nil
+}
+
+// replaceable reports whether a later transition makes this one needless. An anonymous user's exit may carry the
+// address of a profile that the later one does not reach.
+func (f *filter) replaceable(r *record) bool {
+	return f.stateOnly && (r.Type == usher.Entered || r.UserID != "" || len(r.carried()) == 0)
 }
 
 // latest returns the last transition of r's membership record. A transition that

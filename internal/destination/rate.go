@@ -101,7 +101,7 @@ func (c *channelRate) hear(now time.Time, a announcement) {
 }
 
 // announce tells the other nodes of a request that has passed its checks. Skipped messages take no part of the rate.
-func (s *scheduler) announce(now time.Time) {
+func (s *scheduler) announce(items int, now time.Time) {
 	c := s.channel
 	if c == nil || s.limits.Rate == 0 {
 		return
@@ -109,7 +109,7 @@ func (s *scheduler) announce(now time.Time) {
 	s.mu.Lock()
 	moreDue := len(s.untried)+len(s.retries)+len(s.halves) > 0
 	s.mu.Unlock()
-	a := announcement{Rate: c.name, Interval: time.Duration(float64(time.Second) / s.limits.Rate)}
+	a := announcement{Rate: c.name, Interval: time.Duration(float64(time.Second) / s.limits.RequestRate(items))}
 	if moreDue {
 		c.mu.Lock()
 		a.Claim = max(c.pacer.next.Sub(now), 0) + claimGrace

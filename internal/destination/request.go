@@ -54,7 +54,8 @@ func (s *scheduler) attempt(ctx context.Context, r *request) []outcome {
 	started := time.Now()
 	var result preset.Result
 	if len(p.items) > 0 {
-		s.announce(started)
+		s.recharge(r, len(p.items), started)
+		s.announce(len(p.items), started)
 		result = s.write(ctx, &p)
 	} else if s.workers != nil {
 		s.workers.Release()
@@ -83,7 +84,12 @@ func (s *scheduler) write(ctx context.Context, p *plan) preset.Result {
 	if s.workers != nil {
 		return s.workers.Assign(ctx, p.send[0].seq, p.items[0])
 	}
-	return s.sender.Write(ctx, p.items)
+	result := s.sender.Write(ctx, p.items)
+	s.spacer.note(p.send, &result, time.Now())
+	if result.Outcome == preset.Retry || result.Outcome == preset.Throttled {
+		result.RetryAfter = max(result.RetryAfter, s.limits.RetryWaitMin)
+	}
+	return result
 }
 
 // conclude stores a request's outcomes, and ends it.
@@ -104,6 +110,9 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 		if v.send == nil && v.skip != "" {
 			s.skip(&p, d, v)
 			continue
+		}
+		if wait := s.spacer.wait(d.record, time.Now()); wait > 0 {
+			v = verdict{wait: wait}
 		}
 		if v.send != nil {
 			item, err := s.encode(d, v.send, v.to)

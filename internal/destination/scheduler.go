@@ -44,6 +44,7 @@ type scheduler struct {
 	refused func(error)
 	open    *openEntries // nil unless it runs a campaign's consumer
 	tally   *tally
+	spacer  *spacer
 	log     *slog.Logger
 	groupState
 
@@ -88,8 +89,9 @@ func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, [
 		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log, channel: e.cfg.rate,
 		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
 		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
-		lanes: make(map[usher.UserKey][]*delivery), pacer: pacer{limit: limits.Rate}, limited: make(map[usher.UserKey]bool),
+		lanes: make(map[usher.UserKey][]*delivery), limited: make(map[usher.UserKey]bool),
 	}
+	s.spacer = newSpacer(limits.Spacing)
 	if workers, ok := e.cfg.Sender.(pool); ok {
 		s.useWorkers(workers, e.jobs)
 	}
@@ -262,10 +264,7 @@ func (s *scheduler) next(now time.Time) (*request, time.Time) {
 		}
 		return nil, at
 	}
-	r.refunds = append(r.refunds, s.pacer.start(now))
-	if s.channel != nil {
-		r.refunds = append(r.refunds, s.channel.start(now, s.limits.Rate))
-	}
+	s.charge(r, len(r.batch), now)
 	for _, d := range r.batch {
 		d.busy = true
 	}
@@ -273,6 +272,32 @@ func (s *scheduler) next(now time.Time) (*request, time.Time) {
 		s.retrying++
 	}
 	return r, time.Time{}
+}
+
+// charge counts a request with so many items against the rates. The caller holds s.mu, and the channel's mutex.
+func (s *scheduler) charge(r *request, items int, now time.Time) {
+	s.pacer.limit = s.limits.RequestRate(items)
+	r.refunds = append(r.refunds, s.pacer.start(now))
+	if s.channel != nil {
+		r.refunds = append(r.refunds, s.channel.start(now, s.pacer.limit))
+	}
+}
+
+// recharge corrects charge for a request that sends only some items of its batch.
+func (s *scheduler) recharge(r *request, items int, now time.Time) {
+	if !s.limits.RateOfItems || items == len(r.batch) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.refund()
+	r.refunds = nil
+	if s.channel != nil {
+		s.channel.mu.Lock()
+		defer s.channel.mu.Unlock()
+	}
+	s.charge(r, items, now)
+	s.signal()
 }
 
 func (s *scheduler) pick(now time.Time) (*request, time.Time) {
@@ -304,7 +329,7 @@ func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
 	}
 	for size := 0; len(s.untried) > 0 && len(batch) < s.limits.Items && size < batchBytesMax; {
 		if d := shift(&s.untried); s.followsMerge(d) || s.holdsForGap(d, now) {
-			s.delay(d, now.Add(5*time.Millisecond))
+			s.delay(d, now.Add(max(5*time.Millisecond, s.spacer.wait(d.record, now))))
 		} else {
 			batch, size = append(batch, d), size+d.size
 		}

@@ -39,7 +39,8 @@ func newRig(t *testing.T, cfg Config, limits preset.Limits, respond func([]strin
 	limits.Items = max(limits.Items, 1)
 	r := &rig{limits: limits, respond: respond, started: time.Now(), stream: map[uint64]*record{}, last: map[string]*record{}}
 	cfg.Sender = r
-	e := &Engine{cfg: cfg, log: slog.New(slog.DiscardHandler), filter: &filter{cfg: &cfg.Destination, joins: limits.JoinsIdentities, read: r.read}}
+	e := &Engine{cfg: cfg, log: slog.New(slog.DiscardHandler), filter: &filter{cfg: &cfg.Destination, read: r.read}}
+	e.filter.adapt(limits)
 	e.filter.barrier = func(context.Context, CaughtUpRequest) error { return nil }
 	r.scheduler = e.newScheduler(e.policy(), new(tally), func(context.Context, []outcome) {})
 	r.extend(time.Now().AddDate(1, 0, 0))

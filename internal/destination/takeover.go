@@ -134,7 +134,8 @@ func (s *subscription) retire(info *jetstream.ConsumerInfo, asked time.Time) boo
 	if len(t.held) > 0 || info.NumPending > 0 || info.NumAckPending > 0 || !t.scheduler.open.idle() {
 		t.busy = asked
 	}
-	if asked.Sub(t.busy) < idleAfter || !t.scheduler.rested(asked) || s.report(t) != info.Config.Metadata[reportKey] {
+	rested := t.scheduler.rested(asked) && t.scheduler.spacer.idle(asked)
+	if asked.Sub(t.busy) < idleAfter || !rested || s.report(t) != info.Config.Metadata[reportKey] {
 		return false
 	}
 	s.endTerm()
@@ -251,6 +252,7 @@ func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.Co
 	}
 	t.scheduler = s.newScheduler(s.policy(), &tally{counts: stored.Counts}, s.settle)
 	t.scheduler.refused = s.abort
+	t.scheduler.spacer.inherit(info, time.Now())
 	t.scheduler.disabled = stored.State == StateDisabled && stored.Revision == s.cfg.Revision
 	if s.cfg.group() {
 		ctx = s.serveWorkers(ctx, t)

@@ -35,7 +35,10 @@ func NewEncoder(cfg preset.Config, format *Format) (*Encoder, error) {
 	if cfg.Batch > e.limits.Items {
 		return nil, preset.Invalid("batch", "the limit for %s is %d", cfg.To, e.limits.Items)
 	}
-	e.limits.Items, e.limits.Rate = cmp.Or(cfg.Batch, e.limits.Items), cmp.Or(cfg.Rate, e.limits.Rate)
+	e.limits.Items = cmp.Or(cfg.Batch, e.limits.Items)
+	if cfg.Rate != 0 {
+		e.limits.Rate, e.limits.RateOfItems = cfg.Rate, false
+	}
 	if err := checkURL(cfg.URL, cfg.Params); err != nil && format.Subject == "" {
 		return nil, err
 	}

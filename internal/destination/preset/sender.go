@@ -48,9 +48,24 @@ type Limits struct {
 	// Rate is the most requests per second: Config.Rate, or else the vendor's
 	// documented limit. 0 means no bound.
 	Rate float64
+	// RateOfItems is set if Rate counts items instead, which Config.Rate never does.
+	RateOfItems bool
+	// RetryWaitMin is the least time before a request that failed or was throttled is repeated.
+	RetryWaitMin time.Duration
+	// Spacing is set for a mirror whose receiver stores only a membership's state, and may apply requests in any
+	// order unless they are this far apart.
+	Spacing time.Duration
 	// JoinsIdentities is set if the receiver merges anonymous IDs into users
 	// itself, so that an anonymous ID's merge exit would remove the user.
 	JoinsIdentities bool
+}
+
+// RequestRate returns the most requests per second if each has so many items. 0 means no bound.
+func (l *Limits) RequestRate(items int) float64 {
+	if l.RateOfItems {
+		return l.Rate / float64(items)
+	}
+	return l.Rate
 }
 
 // Item is one encoded transition. It contains no secret.

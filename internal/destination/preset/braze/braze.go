@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,8 @@ const (
 	objectsMax = 75
 	objectMax  = 100_000 // bytes: the limit of an event's properties
 	requestMax = 2_000_000
+	// processingMax allows for the few seconds that Braze may take to apply a request after it has responded.
+	processingMax = 30 * time.Second
 )
 
 // New returns the format of a destination with `to: braze`. A mirror sets an
@@ -33,8 +36,12 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 	}
 	prefix, suffix := `{"`+array+`":[`, `]}`
 	names := outbound.NewFieldNames(cfg.Map, "external_id", "braze_id", "user_alias", "name", "time", "properties")
+	limits := preset.Limits{Items: objectsMax, Bytes: requestMax - len(prefix+suffix), Rate: 1000}
+	if array == "attributes" && cfg.Mode != preset.Trigger { // an event has its own time
+		limits.Spacing = processingMax
+	}
 	return &outbound.Format{
-		Limits: preset.Limits{Items: objectsMax, Bytes: requestMax - len(prefix+suffix), Rate: 1000},
+		Limits: limits,
 		Path:   "/users/track",
 		Prefix: prefix, Suffix: suffix,
 		SecretHeaders: []string{"Authorization"},
@@ -126,11 +133,20 @@ func classify(response *outbound.Response, batch []preset.Item, names outbound.F
 			result.Err = cmp.Or(reason(readFailure(r.Errors[0]).Type, names), result.Err)
 		}
 	case preset.Throttled:
-		// Braze gives the end of the window in Unix seconds.
-		if reset, err := strconv.ParseInt(response.Header.Get("X-Ratelimit-Reset"), 10, 64); err == nil && result.RetryAfter == 0 {
-			result.RetryAfter = min(max(time.Until(time.Unix(reset, 0)), 0), preset.RetryAfterMax)
-		}
+		result.RetryAfter = cmp.Or(result.RetryAfter, throttleWait(response.Header))
 	}
+}
+
+// throttleWait reads the seconds to wait, or else the end of the window in Unix seconds. It returns 0 without either.
+func throttleWait(header http.Header) time.Duration {
+	if wait := preset.RetryAfter(header.Get("X-Ratelimit-Retry-After"), time.Now()); wait > 0 {
+		return wait
+	}
+	reset, err := strconv.ParseInt(header.Get("X-Ratelimit-Reset"), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return min(max(time.Until(time.Unix(reset, 0)), 0), preset.RetryAfterMax)
 }
 
 type reply struct {

@@ -146,6 +146,32 @@ func TestRateLimitReset(t *testing.T) {
 	}
 }
 
+func TestRateLimitRetryAfterPrecedesTheReset(t *testing.T) {
+	t.Parallel()
+	r := subject(preset.Mirror, nil).Start(t)
+	reset := fmt.Sprint(time.Now().Add(30 * time.Minute).Unix())
+	r.Respond(http.StatusTooManyRequests, "", "X-RateLimit-Retry-After", "42", "X-RateLimit-Reset", reset)
+	got := r.Send(conformance.Transition(t, usher.Entered, "ann", nil))
+	if got.Outcome != preset.Throttled || got.RetryAfter != 42*time.Second {
+		t.Errorf("got %+v, want a pause of 42 seconds", got)
+	}
+}
+
+func TestOnlyAMirrorsAttributesAreSpaced(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		mode preset.Mode
+		body string
+		want bool
+	}{{preset.Mirror, "", true}, {preset.Mirror, "event", false}, {preset.Trigger, "", false}, {preset.Trigger, "attribute", false}} {
+		s := subject(c.mode, nil)
+		s.Config.Body = c.body
+		if got := s.Start(t).Limits().Spacing; (got > 0) != c.want {
+			t.Errorf("%+v: got a spacing of %v", c, got)
+		}
+	}
+}
+
 func TestRefusal(t *testing.T) {
 	t.Parallel()
 	r := subject(preset.Mirror, nil).Start(t)

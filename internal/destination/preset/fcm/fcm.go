@@ -42,7 +42,7 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 	}
 	auth, names := new(authorizer), outbound.NewFieldNames(cfg.Map, fields...)
 	return &outbound.Format{
-		Limits: preset.Limits{Items: 1, Rate: 600_000 / 60},
+		Limits: preset.Limits{Items: 1, Rate: 600_000 / 60, RetryWaitMin: 10 * time.Second},
 		URL:    "https://fcm.googleapis.com", Path: path,
 		SecretHeaders: []string{"Authorization"},
 		Addresses:     []string{"map.token", "map.fid"}, Recipient: outbound.ByAddress,

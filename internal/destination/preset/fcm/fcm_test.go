@@ -141,6 +141,13 @@ func TestMessage(t *testing.T) {
 			"usher_cause": "deadline", "usher_position": "1795428000123-48213-0"}}}`)
 }
 
+func TestRetryWaitsTenSeconds(t *testing.T) {
+	t.Parallel()
+	if got := newGoogle(t).subject().Start(t).Limits().RetryWaitMin; got != 10*time.Second {
+		t.Errorf("got %v, want 10s", got)
+	}
+}
+
 func TestErrorsOfOneDevice(t *testing.T) {
 	t.Parallel()
 	g := newGoogle(t)

@@ -34,8 +34,11 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 	name := sha256.Sum256([]byte(cfg.Name))
 	idSuffix := fmt.Sprintf("-%x", name[:6])
 	return &outbound.Format{
-		Limits: preset.Limits{Items: 500, Bytes: batchMax - len(prefix+suffix), Rate: 1000, JoinsIdentities: true},
-		URL:    "https://api.segment.io", Path: "/v1/batch",
+		Limits: preset.Limits{
+			Items: 500, Bytes: batchMax - len(prefix+suffix), JoinsIdentities: true,
+			Rate: 1000, RateOfItems: true, // beyond that, Segment may queue the whole workspace's events
+		},
+		URL: "https://api.segment.io", Path: "/v1/batch",
 		Prefix: prefix, Suffix: suffix,
 		SecretHeaders: []string{"Authorization"},
 		Recipient:     outbound.ByProfile,

@@ -111,3 +111,15 @@ func TestRefusal(t *testing.T) {
 	r.Refuse(`{"code": "invalid_request", "message": "ann"}`, "invalid_request")
 	r.Refuse(`{"code": "ann@example.com"}`, "")
 }
+
+func TestOnlyTheDefaultRateCountsCalls(t *testing.T) {
+	t.Parallel()
+	for rate, want := range map[float64]float64{0: 2, 100: 100, 1000: 1000} {
+		s := subject("", nil)
+		s.Config.Rate = rate
+		limits := s.Start(t).Limits()
+		if got := limits.RequestRate(limits.Items); got != want {
+			t.Errorf("rate %v: got %v full batches a second, want %v", rate, got, want)
+		}
+	}
+}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -148,8 +150,9 @@ type examination struct {
 	inst       Installation
 	statistics []serverStatistics // empty without permission to read them
 	network    network
-	account    jetstream.Tier
-	disks      []logStore // of embedded servers
+	account    jetstream.Tier            // the limits that apply to the installation
+	tiers      map[string]jetstream.Tier // empty if the account has one set of limits
+	disks      []logStore                // of embedded servers
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {
@@ -308,16 +311,46 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		e.add(Failure, checkJetStream, "", err.Error(), remedy)
 		return false
 	}
-	e.account = info.Tier
-	l := info.Limits
-	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
-		info.Streams, formatBytes(info.Store), formatLimit(l.MaxStore, formatBytes[int64]), formatLimit(int64(l.MaxStreams), formatCount), formatLimit(int64(l.MaxConsumers), formatCount)), "")
-	e.storageUsage(Fine, "account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
+	e.tiers = info.Tiers
+	if len(e.tiers) == 0 {
+		e.accountLimits("account", info.Tier)
+		e.accountStorage(info.Tier)
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.tiers)) {
+		e.accountLimits("account, tier "+name, withAllReplicas(name, e.tiers[name]))
+	}
 	if m := e.nc.MaxPayload(); m < payloadNeeded {
 		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("max_payload is %s, but a busy user's snapshot can reach %s", formatBytes(m), formatBytes(int64(payloadNeeded))),
 			"set max_payload: 1MB in every server's configuration")
 	}
 	return true
+}
+
+// accountLimits reports the use and the limits of the account, or of one of its tiers.
+func (e *examination) accountLimits(about string, t jetstream.Tier) {
+	storage := formatLimit(t.Limits.MaxStore, formatBytes[int64])
+	streams := formatLimit(int64(t.Limits.MaxStreams), formatCount)
+	consumers := formatLimit(int64(t.Limits.MaxConsumers), formatCount)
+	e.add(Fine, checkJetStream, about, fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
+		t.Streams, formatBytes(t.Store), storage, streams, consumers), "")
+}
+
+// accountStorage checks the storage limit that applies to the installation.
+func (e *examination) accountStorage(t jetstream.Tier) {
+	e.account = t
+	e.storageUsage(Fine, "account", t.Store, t.Limits.MaxStore, "raise the account's storage limit, or lower --retention")
+}
+
+// tierName returns the tier of an account that holds the streams with this many replicas.
+func tierName(replicas int) string { return "R" + strconv.Itoa(replicas) }
+
+// withAllReplicas makes a tier's storage limit comparable to its use: the server counts one replica in the limit, and
+// all of them in the use.
+func withAllReplicas(name string, t jetstream.Tier) jetstream.Tier {
+	if replicas, err := strconv.Atoi(strings.TrimPrefix(name, "R")); err == nil && t.Limits.MaxStore > 0 {
+		t.Limits.MaxStore *= int64(replicas)
+	}
+	return t
 }
 
 // payloadNeeded is the max_payload that an installation of ordinary size needs.
@@ -358,6 +391,10 @@ func (e *examination) installation(ctx context.Context) bool {
 	}
 	e.add(Fine, checkInstalled, "", fmt.Sprintf("%d partitions, %d replicas, session timeout %v",
 		e.inst.Partitions, e.inst.Replicas, time.Duration(e.inst.Idle)*time.Millisecond), "")
+	name := tierName(e.inst.Replicas)
+	if tier, ok := e.tiers[name]; ok {
+		e.accountStorage(withAllReplicas(name, tier))
+	}
 	return true
 }
 

@@ -31,13 +31,11 @@ func (rs *RuleSet) ReadPaths() []string {
 			for _, m := range part.Events() {
 				expression(m.CEL)
 			}
-			switch part := part.(type) {
-			case *audience.Aggregate:
-				expression(part.Formula)
-			case *audience.Trait:
-				paths = append(paths, part.Path)
-			case *audience.Changed:
-				paths = append(paths, part.Path)
+			if aggregate, ok := part.(*audience.Aggregate); ok {
+				expression(aggregate.Formula)
+			}
+			for _, read := range audience.TraitsRead(part) {
+				paths = append(paths, read.Path)
 			}
 		})
 	}

@@ -80,6 +80,14 @@ func NewSightings(defs []*audience.Definition) *Sightings {
 }
 
 func (s *Sightings) condition(c audience.Condition) {
+	for _, read := range audience.TraitsRead(c) {
+		if read.Role != audience.CurrentValue { // an earlier value may be older than the log; wantZones has the zones
+			continue
+		}
+		if v := newValueCheck(&read.Comparison, "the trait ", checkedPath{"", read.Path}); v != nil {
+			s.ofTraits = append(s.ofTraits, v)
+		}
+	}
 	switch c := c.(type) {
 	case *audience.Count:
 		s.want(&c.Match, c.Since).wantKey(c.Per)
@@ -91,12 +99,6 @@ func (s *Sightings) condition(c audience.Condition) {
 		for i := range c.Steps {
 			s.want(&c.Steps[i].Match, nil)
 		}
-	case *audience.Trait:
-		if v := newValueCheck(&c.Comparison, "the trait ", checkedPath{"", c.Path}); v != nil {
-			s.ofTraits = append(s.ofTraits, v)
-		}
-	case *audience.Changed: // the values of from may be older than the log
-		s.condition(&audience.Trait{Comparison: c.To})
 	case *audience.Formula:
 		for _, named := range c.Named() {
 			if trait, ok := named.Value.Of.(*audience.Trait); ok && len(trait.Operators) == 0 {

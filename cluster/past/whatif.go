@@ -60,11 +60,10 @@ func sampleInputs(when audience.Condition, member bool) []json.RawMessage {
 		for _, m := range c.Events() {
 			add(eventFor(m))
 		}
-		switch c := c.(type) {
-		case *audience.Trait:
-			add(updateFor(&c.Comparison, member))
-		case *audience.Changed:
-			add(updateFor(&c.To, member))
+		for _, read := range audience.TraitsRead(c) {
+			if read.Role == audience.CurrentValue {
+				add(updateFor(&read.Comparison, member))
+			}
 		}
 	})
 	return out

@@ -109,8 +109,10 @@ func withInfluences(all []*audience.Definition, keys ...membership.AudienceKey) 
 			}
 			keys = append(append(keys, d.Audience), rules.Dependencies(d)...)
 			audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
-				if trait, ok := c.(*audience.Trait); ok && strings.HasPrefix(trait.Path, listdef.Trait("")) {
-					keys = append(keys, membership.AudienceKey(strings.TrimPrefix(trait.Path, listdef.Trait(""))))
+				for _, read := range audience.TraitsRead(c) {
+					if list, isList := strings.CutPrefix(read.Path, listdef.Trait("")); isList {
+						keys = append(keys, membership.AudienceKey(list))
+					}
 				}
 			})
 		}

@@ -26,11 +26,10 @@ func (l *linter) entityPaths(d *Definition) {
 		return
 	}
 	Walk(&Group{Of: d.Roots()}, func(c Condition) {
-		switch c := c.(type) {
-		case *Trait:
-			l.entityTrait(d, c.Place, c.Path)
-		case *Changed:
-			l.entityTrait(d, c.Place, c.Path)
+		for _, read := range TraitsRead(c) {
+			if read.Role != EarlierValue { // the path has its warning for the current value
+				l.entityTrait(d, c.At(), read.Path)
+			}
 		}
 	})
 	eachMatch(d, func(m *Match) {

@@ -57,7 +57,7 @@ func exclusionWarnings(channel, consent string, exclude usher.AudienceKey, all c
 func NotStopped(consent string, destinations []control.Resource, channels []rules.Channel, all control.Definitions) (names []string) {
 	readsConsent := func(key usher.AudienceKey) bool {
 		traits := newConsentCheck("", all).traitsOf(&audience.Membership{Audience: key})
-		return slices.ContainsFunc(traits, func(t *audience.Trait) bool { return t.Path == consent })
+		return slices.ContainsFunc(traits, func(t *audience.Comparison) bool { return t.Path == consent })
 	}
 	for _, stored := range destinations {
 		cfg, err := Parse(stored.Name, stored.Spec)
@@ -83,20 +83,20 @@ func (c *consentCheck) warnf(trait, remedy, format string, args ...any) {
 	}
 }
 
-// traitsOf returns a rule's conditions on users' traits, with those of the audiences that it refers to.
-func (c *consentCheck) traitsOf(rule audience.Condition) (traits []*audience.Trait) {
+// traitsOf returns a rule's comparisons of users' traits, with those of the audiences that it refers to.
+func (c *consentCheck) traitsOf(rule audience.Condition) (traits []*audience.Comparison) {
 	seen := map[usher.AudienceKey]bool{}
 	var visit func(audience.Condition)
 	visit = func(condition audience.Condition) {
-		switch condition := condition.(type) {
-		case *audience.Membership:
-			if d := c.definitions[condition.Audience]; d != nil && d.Scope == "" && !seen[d.Audience] {
+		for _, read := range audience.TraitsRead(condition) {
+			if !strings.HasPrefix(read.Path, listdef.Trait("")) {
+				traits = append(traits, &read.Comparison)
+			}
+		}
+		if other, ok := condition.(*audience.Membership); ok {
+			if d := c.definitions[other.Audience]; d != nil && d.Scope == "" && !seen[d.Audience] {
 				seen[d.Audience] = true
 				audience.Walk(d.When, visit)
-			}
-		case *audience.Trait:
-			if !strings.HasPrefix(condition.Path, listdef.Trait("")) {
-				traits = append(traits, condition)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func (c *consentCheck) checkTraits(role string, key usher.AudienceKey) {
 	}
 }
 
-func (c *consentCheck) checkDeclaredValues(role string, consent rules.Consent, trait *audience.Trait) {
+func (c *consentCheck) checkDeclaredValues(role string, consent rules.Consent, trait *audience.Comparison) {
 	if trait.IgnoreCase {
 		return
 	}
@@ -134,7 +134,7 @@ func (c *consentCheck) checkDeclaredValues(role string, consent rules.Consent, t
 }
 
 // comparedValues returns the operands that a condition tests for equality.
-func comparedValues(trait *audience.Trait) (values []any) {
+func comparedValues(trait *audience.Comparison) (values []any) {
 	for _, op := range trait.Operators {
 		values = append(values, operandsOf(op)...)
 	}
@@ -191,7 +191,7 @@ func (a *answers) declared(trait string) string {
 func (a *answers) yesOrNo() bool { return strings.EqualFold(a.yes, "yes") }
 
 // looksLikePermission guesses from a trait's name, and from the values that a condition compares it with.
-func looksLikePermission(trait *audience.Trait, values []any) bool {
+func looksLikePermission(trait *audience.Comparison, values []any) bool {
 	named := control.NamesPermission(trait.Path)
 	for _, value := range values {
 		words, telling := answerOf(value)
@@ -271,7 +271,11 @@ func (s *supposition) of(condition audience.Condition) possible {
 	switch c := condition.(type) {
 	case *audience.Trait:
 		if c.Path == s.trait {
-			return s.compare(c)
+			return s.compare(&c.Comparison)
+		}
+	case *audience.Changed:
+		if c.Path == s.trait {
+			return s.changed(c)
 		}
 	case *audience.Membership:
 		return s.ofAudience(c.Audience).negatedIf(c.NotMember)
@@ -314,9 +318,15 @@ func (s *supposition) atLeast(n int, of []audience.Condition) possible {
 	return possible{holds >= n, fails > len(of)-n}
 }
 
+// changed takes a value that from names for one that the trait has left.
+func (s *supposition) changed(c *audience.Changed) possible {
+	left := len(comparedValues(&c.From)) > 0 && !s.compare(&c.From).fails
+	return possible{holds: s.compare(&c.To).holds && !left, fails: true}
+}
+
 // compare evaluates the tests for equality and presence. For any other it allows neither result, so that no
 // warning rests on a guess.
-func (s *supposition) compare(trait *audience.Trait) possible {
+func (s *supposition) compare(trait *audience.Comparison) possible {
 	holds := true
 	for _, op := range trait.Operators {
 		operands := operandsOf(op)

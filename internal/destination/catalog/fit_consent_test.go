@@ -62,6 +62,13 @@ func TestRulesThatWouldMissAnOptOutAreWarnedOf(t *testing.T) {
 		"{trait: ads, neq: denied}":                           admits + " with false",
 		"{any: [{trait: news, eq: true}, {audience: other}]}": admits,
 
+		"{changed: email_consent, to: true, within: 1d}":     "consent: email_consent",
+		"{changed: news, to: granted, within: 1d}":           "neither grants nor withdraws",
+		"{changed: news, within: 1d}":                        admits,
+		"{changed: news, from: {exists: false}, within: 1d}": admits,
+		"{changed: news, to: true, within: 1d}":              "",
+		"{changed: news, from: true, within: 1d}":            "",
+
 		"{trait: news, eq: true}":                                              "",
 		"{trait: news, eq: false}":                                             "",
 		"{trait: ads, eq: granted}":                                            "",

@@ -97,16 +97,15 @@ func (in *inputs) add(key membership.AudienceKey) {
 	in.reads[key] = true
 	audience.Walk(d.When, func(c audience.Condition) {
 		in.events = in.events || len(c.Events()) > 0
+		for _, read := range audience.TraitsRead(c) {
+			isList := read.Path == listdef.Trait(key)
+			in.lists, in.traits = in.lists || isList, in.traits || !isList
+		}
 		switch c := c.(type) {
 		case *audience.Membership:
 			in.add(c.Audience)
 		case *audience.AttributeRef:
 			in.add(audience.AttributeKey(c.Path))
-		case *audience.Trait:
-			isList := c.Path == listdef.Trait(key)
-			in.lists, in.traits = in.lists || isList, in.traits || !isList
-		case *audience.Changed:
-			in.traits = true
 		case *audience.SessionProperty, *audience.Formula: // a formula's attributes may be computed from events
 			in.events = true
 		case *audience.Value:

@@ -87,12 +87,8 @@ func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitU
 		}
 		for _, root := range d.Roots() {
 			audience.Walk(root, func(c audience.Condition) {
-				switch c := c.(type) {
-				case *audience.Trait:
-					uses.addComparison("", &c.Comparison)
-				case *audience.Changed:
-					uses.addComparison("", &c.From)
-					uses.addComparison("", &c.To)
+				for _, read := range audience.TraitsRead(c) {
+					uses.addComparison("", &read.Comparison)
 				}
 			})
 		}

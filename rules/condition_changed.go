@@ -3,6 +3,8 @@ package rules
 import (
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -87,20 +89,63 @@ func (l *changedLeaf) affectedBy(k *lingerCheck, c condIndex, _ int64, _ polarit
 	return recorded || k.changes(l.trait)
 }
 
-// same reports whether two values differ at most in their spelling, as 5 and "5.0" do.
+// same reports whether two values differ at most in their spelling, as 5 and "5.0" do, or in the order of a list.
 func (l *changedLeaf) same(a, b any) bool {
 	v, w := valueOf(a), valueOf(b)
 	switch {
 	case v.kind == listValue && w.kind == listValue:
-		return slices.EqualFunc(v.list(), w.list(), l.same)
+		if len(v.list()) != len(w.list()) {
+			return false
+		}
+		return slices.EqualFunc(v.list(), w.list(), l.same) || l.unordered(a) == l.unordered(b)
 	case v.kind == objectValue && w.kind == objectValue:
 		return maps.EqualFunc(v.object(), w.object(), l.same)
 	case v.kind == numberValue && w.kind == numberValue: // eq would round long integers
 		return v.equal(&w)
+	case v.kind == textValue && w.kind == textValue:
+		return v.reads(w.text, l.mode) || withoutZeroFraction(v.text) == withoutZeroFraction(w.text)
 	case v.scalar() && w.scalar():
 		return v.is(&w, l.mode) || w.is(&v, l.mode)
 	}
 	return v.kind == w.kind
+}
+
+// unordered returns a text that is equal for values whose lists differ only in order. Sorting such texts keeps the
+// comparison of long lists from being quadratic.
+func (l *changedLeaf) unordered(x any) string {
+	v := valueOf(x)
+	var members []string
+	switch {
+	case v.kind == listValue:
+		for _, member := range v.list() {
+			members = append(members, l.unordered(member))
+		}
+		slices.Sort(members)
+		return "[" + strings.Join(members, ",") + "]"
+	case v.kind == objectValue:
+		for _, name := range slices.Sorted(maps.Keys(v.object())) {
+			members = append(members, strconv.Quote(name)+":"+l.unordered(v.object()[name]))
+		}
+		return "{" + strings.Join(members, ",") + "}"
+	case !v.scalar():
+		return "null"
+	}
+	text, _ := v.asText()
+	if l.mode == caseFolded {
+		text = strings.ToLower(text)
+	}
+	return strconv.Quote(withoutZeroFraction(text))
+}
+
+// withoutZeroFraction removes the ".0" that an export appends to an integer. Other zeros stay, because the version
+// 1.10 is not 1.1.
+func withoutZeroFraction(text string) string {
+	whole, found := strings.CutSuffix(text, ".0")
+	digits := strings.TrimPrefix(whole, "-")
+	if found && digits != "" && strings.Trim(digits, "0123456789") == "" {
+		return whole
+	}
+	return text
 }
 
 // follow updates the condition after the traits were before. isNews says that a different value is a change, and not
@@ -136,11 +181,10 @@ func (u *appliedUpdate) isNews(path *traitLeaf, now int64) bool {
 		return false
 	}
 	if old := path.value(u.before); old.kind == missingValue {
-		return true
+		return len(u.before) > 0 // a key's first traits may have had their values for years
 	}
-	isInitial := slices.Contains(u.initial, any(path.name)) || slices.Contains(u.initial, any(path.path))
 	takesOver := u.by.authority() == serverAuthority && !u.before.ownedAbove(path.path, guestAuthority)
-	return !isInitial && !takesOver
+	return !takesOver
 }
 
 // recordChanges updates the changed conditions that read a trait, which an update has set or evicted. A second call

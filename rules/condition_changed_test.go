@@ -65,6 +65,7 @@ const (
 	anyNewPlan = "{changed: plan, from: {neq: none}, within: 1h}" // also from a missing one
 	planPro    = `"traits":{"plan":"pro"}`
 	planFree   = `"traits":{"plan":"free"}`
+	named      = `"traits":{"name":"Ann"}` // a key's first traits are no change
 	imported   = `,"imported":true`
 	initial    = `,"initial":["plan"]`
 )
@@ -75,20 +76,54 @@ func TestOnlyNewsIsAChange(t *testing.T) {
 		updates []string
 		member  bool
 	}{
-		"an import sets the first value":         {[]string{planPro + imported}, false},
-		"an import replaces a changed value":     {[]string{planPro, planFree + imported}, false},
-		"an import repeats a changed value":      {[]string{planPro, planPro + imported}, true},
+		"an import sets the first value":         {[]string{named, planPro + imported}, false},
+		"an import replaces a changed value":     {[]string{named, planPro, planFree + imported}, false},
+		"an import repeats a changed value":      {[]string{named, planPro, planPro + imported}, true},
 		"an imported value changes":              {[]string{planPro + imported, planFree}, true},
-		"a sync fills an empty cell":             {[]string{planPro + initial}, true},
-		"a sync's new row replaces a value":      {[]string{planPro, planFree + initial}, false},
-		"another cell of the row is new":         {[]string{planPro + imported, planFree + `,"initial":["seats"]`}, true},
+		"a sync fills an empty cell":             {[]string{named, planPro + initial}, true},
+		"a sync's new row replaces a value":      {[]string{planPro, planFree + initial}, true},
+		"a sync's deleted row unsets a value":    {[]string{planPro, `"traits":{"plan":null}` + initial}, true},
+		"a key's first traits":                   {[]string{planPro}, false},
 		"long ids differ beyond a double's bits": {[]string{`"traits":{"plan":9007199254740993}` + imported, `"traits":{"plan":9007199254740995}`}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			k := newChangingKey(t, anyNewPlan)
+			k := newChangingKey(t, "{changed: plan, from: {neq: none}, to: {neq: none}, within: 1h}")
 			k.send(c.updates...)
 			k.wantMember(c.member)
+		})
+	}
+}
+
+func TestSpellingAndOrderAreNoChange(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		before, after string
+		changes       bool
+	}{
+		{`"5"`, `"5.0"`, false},
+		{`"-12.0"`, `"-12"`, false},
+		{`"1.1"`, `"1.10"`, true},
+		{`"1.2"`, `"1.2.0"`, true},
+		{`"v2"`, `"v2.0"`, true},
+		{`"5"`, `"05"`, true},
+		{`""`, `".0"`, true},
+		{`["a","b"]`, `["b","a"]`, false},
+		{`["a",5]`, `["5.0","a"]`, false},
+		{`[true,"a"]`, `["t","a"]`, false},
+		{`[{"n":[1,2]},{"n":null}]`, `[{"n":null},{"n":[2,1]}]`, false},
+		{`{"tags":["a","b"]}`, `{"tags":["b","a"]}`, false},
+		{`["a","a","b"]`, `["a","b","b"]`, true},
+		{`["a","b"]`, `["B","a"]`, true},
+		{`["a,b","c"]`, `["a","b,c"]`, true},
+		{`[null,"a"]`, `["a","null"]`, true},
+		{`[{"a":1,"b":2}]`, `[{"a":2,"b":1}]`, true},
+	} {
+		t.Run(c.before+" to "+c.after, func(t *testing.T) {
+			t.Parallel()
+			k := newChangingKey(t, "{changed: x, within: 1h}")
+			k.send(`"traits":{"x":`+c.before+`}`, `"traits":{"x":`+c.after+`}`)
+			k.wantMember(c.changes)
 		})
 	}
 }
@@ -129,14 +164,14 @@ func TestMergeIsNoChange(t *testing.T) {
 	}{
 		"the guest's value replaces a changed one": {planPro, planFree, false},
 		"the guest repeats a changed value":        {planPro, planPro, true},
-		"only the guest had a change":              {`"traits":{"name":"Ann"}`, planFree, false},
+		"only the guest had a change":              {named, planFree, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			user, guest := newChangingKey(t, anyNewPlan), newChangingKey(t, anyNewPlan)
-			user.send(c.user)
+			user.send(named, c.user)
 			guest.now = user.now
-			guest.send(c.guest)
+			guest.send(named, c.guest)
 			guest.wantMember(true)
 
 			var history *State
@@ -157,7 +192,10 @@ func TestLateUpdateCarriesNoChange(t *testing.T) {
 	t.Parallel()
 	k := newChangingKey(t, anyNewPlan)
 	k.step(func() {
-		late := k.e.Alone(func() { k.apply(planFree) })
+		late := k.e.Alone(func() {
+			k.apply(named)
+			k.apply(planFree)
+		})
 		_ = k.e.Join(NewPast("guest", Link{}, late))
 	})
 	k.wantMember(false)

@@ -2,8 +2,8 @@ package audit
 
 import (
 	"maps"
+	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -41,22 +41,19 @@ func (e *entry) tellsOfChange(before *history, path string) bool {
 		return false
 	}
 	if before.trait(path) == missing {
-		return true
-	}
-	first, _, _ := strings.Cut(path, ".")
-	if slices.Contains(e.initial, any(path)) || slices.Contains(e.initial, any(first)) {
-		return false
+		return len(before.setBy) > 0
 	}
 	return e.public || before.standingAt(path) == 2
 }
 
-// sameValue reports whether two values are equal under eq, with either as the operand.
+// sameValue reports whether two values are equal under eq, with either as the operand, or are an integer with and
+// without ".0". A list may also be reordered.
 func sameValue(a, b any, ci bool) bool {
 	same := func(a, b any) bool { return sameValue(a, b, ci) }
 	switch a := a.(type) {
 	case []any:
 		other, isList := b.([]any)
-		return isList && slices.EqualFunc(a, other, same)
+		return isList && (slices.EqualFunc(a, other, same) || reordered(a, other, ci))
 	case map[string]any:
 		other, isObject := b.(map[string]any)
 		return isObject && maps.EqualFunc(a, other, same)
@@ -68,7 +65,34 @@ func sameValue(a, b any, ci bool) bool {
 	if a == nil || b == nil || a == missing || b == missing {
 		return a == b
 	}
-	return equal(a, b, ci) || equal(b, a, ci)
+	return equal(a, b, ci) || equal(b, a, ci) || reordered(a, b, ci)
+}
+
+var integerWithZero = regexp.MustCompile(`^(-?[0-9]+)\.0$`)
+
+// reordered reports whether two values have the same texts, apart from an integer's ".0" and the order of lists.
+func reordered(a, b any, ci bool) bool {
+	switch a := a.(type) {
+	case nil:
+		return b == nil
+	case map[string]any:
+		other, isObject := b.(map[string]any)
+		return isObject && maps.EqualFunc(a, other, func(a, b any) bool { return reordered(a, b, ci) })
+	case []any:
+		other, isList := b.([]any)
+		left := slices.Clone(other)
+		for _, member := range a {
+			i := slices.IndexFunc(left, func(candidate any) bool { return reordered(member, candidate, ci) })
+			if i < 0 {
+				return false
+			}
+			left = slices.Delete(left, i, i+1)
+		}
+		return isList && len(left) == 0
+	}
+	first, _ := textOf(a)
+	second, isScalar := textOf(b)
+	return isScalar && compareTexts(integerWithZero.ReplaceAllString(first, "$1"), integerWithZero.ReplaceAllString(second, "$1"), ci) == 0
 }
 
 // changesUnder returns the changes that the conditions of the next rule set know: their own, or else the latest that

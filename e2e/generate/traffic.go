@@ -361,10 +361,10 @@ func (t *Traffic) traits(now int64) map[string]any {
 		p["plan"] = pick(t.Source, append(plans(), nil, nil, 10, []any{"free", "Pro"})...)
 	}
 	if t.chance(40) {
-		p["age"] = pick[any](t.Source, 10, 9.5, 100, nil, "10", "9.5", 0)
+		p["age"] = pick[any](t.Source, 10, 9.5, 100, nil, "10", "10.0", "9.5", 0)
 	}
 	if t.chance(30) {
-		p["tags"] = pick[any](t.Source, []any{"new"}, []any{"NEW", "sale"}, []any{}, nil)
+		p["tags"] = pick[any](t.Source, []any{"new"}, []any{"NEW", "sale"}, []any{"sale", "new"}, []any{"sale", "NEW"}, []any{}, nil)
 	}
 	if t.chance(40) {
 		p["renewed"] = anyDate(t.Source, now)

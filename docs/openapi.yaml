@@ -5221,7 +5221,7 @@ components:
         error:
           type: string
         imported:
-          description: "Updates that fire no trigger: those of a first run, a new column or a resend."
+          description: "Updates that fire no trigger: those of a first run, a new column, an edit or a resend."
           format: int64
           type: integer
         mode:

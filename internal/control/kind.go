@@ -32,6 +32,10 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
+	// Reloads, if set, reports whether an edit makes a resource load its data anew, and ReloadEffect says what
+	// follows from that. See [Resource.Reloaded].
+	Reloads      func(before, after []byte) bool
+	ReloadEffect string
 	// AwaitWidened, if set, returns when a stored resource that read one audience reads all of them. See [Reach].
 	AwaitWidened func(context.Context, *bus.Conn, *Resource) error
 	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than

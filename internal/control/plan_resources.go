@@ -198,6 +198,9 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 		change = Unchanged
 	default:
 		next.Version++
+		if kind.Reloads != nil && kind.Reloads(old.Spec, doc.Spec.JSON) {
+			next.Reloaded = next.Version
+		}
 	}
 	next.Kind, next.Name = ref.Kind, ref.Name
 	if doc != nil {

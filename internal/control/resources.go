@@ -32,6 +32,8 @@ type Resource struct {
 	Channel   string                   `json:"channel,omitempty"`
 	// Deployed is set for a campaign once a request with [Request.Prune] has included it.
 	Deployed bool `json:"deployed,omitempty" doc:"The campaign belongs to files that were applied with prune."`
+	// Reloaded is the latest version that an edit under [Kind.Reloads] made, or 0.
+	Reloaded uint64 `json:"reloaded,omitempty"`
 	// Created is when the name was last added. It tells a recreated resource from an edited one.
 	Created time.Time `json:"created"`
 	// Start precedes Created if a change of the resource's audiences was being applied then. It is

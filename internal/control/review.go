@@ -60,7 +60,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	if err != nil {
 		s.log.Warn("renamed and recreated audiences were not reviewed", "err", err)
 	}
-	notes = slices.Concat(notes, lost, ResubscribeWarnings(d.Definitions...))
+	notes = slices.Concat(notes, lost, s.reloadNotes(plan), ResubscribeWarnings(d.Definitions...))
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {
@@ -120,6 +120,19 @@ func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.D
 		if err == nil && slices.ContainsFunc(recreated, func(item Item) bool { return item.Ref() == Ref{doc.Kind, doc.Name} }) {
 			message := fmt.Sprintf("%s %s lacks the state of the deleted %[1]s: %[3]s", doc.Kind, doc.Name, kind.RecreationRisk)
 			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message})
+		}
+	}
+	return found
+}
+
+// reloadNotes says what follows from the edits that make a resource load its data anew.
+func (s *Service) reloadNotes(plan *Plan) (found audience.Diagnostics) {
+	for _, w := range plan.writes {
+		kind, err := s.kinds.Find(w.item.Kind)
+		if err == nil && w.item.Change == Changed && w.next.Reloaded == w.next.Version {
+			doc := plan.Documents.resource(w.item.Kind, w.item.Name)
+			message := fmt.Sprintf("%s %s: %s", doc.Kind, doc.Name, kind.ReloadEffect)
+			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message, Note: true})
 		}
 	}
 	return found

@@ -40,9 +40,11 @@ type Source struct {
 type Job struct {
 	Spec    []byte // the stored document
 	Version uint64
-	State   string // the id of its [bus.SyncState]
-	Options RunOptions
-	Log     *slog.Logger
+	// Reloaded is the latest version whose edit may have changed values that are the same in the source, or 0.
+	Reloaded uint64
+	State    string // the id of its [bus.SyncState]
+	Options  RunOptions
+	Log      *slog.Logger
 	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
 	OnTraits func(entity string, paths []string)
 	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.

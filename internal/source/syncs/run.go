@@ -75,7 +75,9 @@ func (l *leasedRun) holding(ctx context.Context, change func(*record)) error {
 func (l *leasedRun) perform(ctx context.Context) {
 	log := l.config.Logger.With("sync", l.sync.Name)
 	result := &Run{Started: l.conn.Now().UTC(), Node: l.config.Node, Mode: ModeFull}
-	job := &Job{Spec: l.sync.Spec, Version: l.sync.Version, State: l.sync.stateID(), Options: l.lease.Options, Log: log}
+	job := &Job{
+		Spec: l.sync.Spec, Version: l.sync.Version, Reloaded: l.sync.Reloaded, State: l.sync.stateID(), Options: l.lease.Options, Log: log,
+	}
 	begun := time.Now()
 	failure := l.whileLeased(ctx, func(ctx context.Context) (err error) {
 		if l.lease.Takeovers >= takeoversMax {

@@ -80,7 +80,7 @@ type Run struct {
 	Removed   int64     `json:"removed"         doc:"Users whose traits were unset because their row is gone."`
 	Bad       int64     `json:"bad"             doc:"Unusable rows and users. The node logs the first ones."`
 	Orphans   int64     `json:"orphans"         doc:"Keys of a list that have no row in the main table."`
-	Imported  int64     `json:"imported,omitempty" doc:"Updates that fire no trigger: those of a first run, a new column or a resend."`
+	Imported  int64     `json:"imported,omitempty" doc:"Updates that fire no trigger: those of a first run, a new column, an edit or a resend."`
 	Warning   string    `json:"warning,omitempty" doc:"Columns that the definitions spell differently."`
 	Error     string    `json:"error,omitempty"`
 	Code      Code      `json:"code,omitempty"  enum:"source_changed,bad_rows,source_unknown,not_sent,failed"`

@@ -47,6 +47,8 @@ type differ struct {
 	names []string  // of all traits that this sync may have set
 	dated time.Time // the timestamp of updates; zero for none
 	dirty bool      // the state has changed
+	// reloading is set until a run has finished since an edit that may give unchanged rows other values.
+	reloading bool
 }
 
 func newDiffer(r *reading, s *shape, out recorder) differ {
@@ -157,7 +159,8 @@ func (d *differ) consentMarks(send []cell, before cellDigests, deleted bool) (ma
 
 // imports reports whether an update follows from an operator's action, rather than from a changed row.
 func (d *differ) imports(send []cell, before *ledgerEntry) bool {
-	if d.options.Again || d.shape.NewRows && (before == nil || before.hash == hashInDoubt) {
+	isNewRow := before == nil || before.hash == hashInDoubt
+	if d.options.Again || d.reloading || (d.shape.NewRows && isNewRow) {
 		return true
 	}
 	return before != nil && slices.ContainsFunc(send, func(c cell) bool {

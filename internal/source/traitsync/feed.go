@@ -79,7 +79,7 @@ type Result struct {
 	Removed   int64 `json:"removed"`   // users whose traits were unset because their row is gone
 	Bad       int64 `json:"bad"`       // unusable rows and users
 	Orphans   int64 `json:"orphans"`   // keys of a list table that the main table lacks
-	// Imported counts the updates that fire no trigger: those of a first run, a new column or a resend.
+	// Imported counts the updates that fire no trigger: those of a first run, a new column, an edit or a resend.
 	Imported int64 `json:"imported,omitempty"`
 	// Unclaimed counts the users in Feed.Legacy that were not adopted, because they may be another source's.
 	Unclaimed int64 `json:"unclaimed,omitempty"`

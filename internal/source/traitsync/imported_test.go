@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // markedLog also lists each update's key, with a star if it is imported.
@@ -95,7 +96,50 @@ func TestStoredSyncImports(t *testing.T) {
 	expect("a changed and a new row", "id,plan\na,2\nb,1\nc,1\n", syncs.RunOptions{Full: true}, "a c")
 	expect("a resend", "id,plan\na,2\nb,1\nc,1\n", syncs.RunOptions{Resend: true}, "a* b* c*")
 	s.job.Spec, s.job.Version = bytes.Replace(s.job.Spec, []byte(`"id"`), []byte(`"user"`), 1), 2
-	expect("an edit that selects other users", "user,plan\na,3\nb,1\nc,1\nd,1\n", syncs.RunOptions{}, "a d*")
+	expect("an edit that only selects other users", "user,plan\na,3\nb,1\nc,1\nd,1\n", syncs.RunOptions{}, "a d*")
+
+	const retyped = "user,plan\na,30\nb,10\nd,1\ne,1\n"
+	s.job.Version, s.job.Reloaded, l.dies = 3, 3, 0
+	expect("the run after an edit of the values, killed", retyped, syncs.RunOptions{}, "")
+	s.job.Version = 4
+	expect("its rest, after another edit", retyped, syncs.RunOptions{}, "a* b* c* e*")
+	expect("the next run", "user,plan\na,40\nb,10\nd,1\ne,1\n", syncs.RunOptions{}, "a")
+}
+
+func TestOnlyAnEditOfHowRowsAreReadReloads(t *testing.T) {
+	t.Parallel()
+	const (
+		file  = "{sync: crm, directory: d, path: a.csv, key: id, columns: [plan], lists: {orders: {path: o.csv, key: user}}}"
+		table = "{sync: crm, connection: db, table: people, key: id}"
+		query = "{sync: crm, connection: db, query: 'select id, email from people', key: id}"
+	)
+	for _, c := range []struct {
+		document, old, edited string
+		want                  bool
+	}{
+		{file, "key: id", "key: id, types: {plan: number}", true},
+		{file, "key: id", "key: id, encoding: windows-1252", true},
+		{file, "key: id", "key: email", true},
+		{file, "[plan]", "[{plan: tier}]", true},
+		{file, "key: user", "key: user, types: {total: number}", true},
+		{table, "people", "customers", true},
+		{query, "email", "lower(email) as email", true},
+
+		{file, "a.csv", "b.csv", false},
+		{file, "a.csv", "b.txt, format: csv", false},
+		{file, "o.csv", "p.csv", false},
+		{file, "directory: d", "directory: e", false},
+		{table, "connection: db", "connection: replica", false},
+		{table, "key: id", "key: id, every: 5m, removed: unset, description: all", false},
+	} {
+		before, err := parseDocument(c.document)
+		testutil.Must(t, err)
+		after, err := parseDocument(strings.Replace(c.document, c.old, c.edited, 1))
+		testutil.Must(t, err)
+		if got := Resource().Reloads(before, after); got != c.want {
+			t.Errorf("%s in place of %s: got %t, want %t", c.edited, c.old, got, c.want)
+		}
+	}
 }
 
 func TestGrantsThatMayBeOldAreMarked(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -79,7 +80,35 @@ func (c *column) MarshalJSON() ([]byte, error) {
 }
 
 // Resource returns the kind of stored resource that describes a sync.
-func Resource() control.Kind { return resourceKind(true) }
+func Resource() control.Kind {
+	kind := resourceKind(true)
+	kind.Reloads = readsDifferently
+	kind.ReloadEffect = "after this edit its next run is imported as a whole: it fires no trigger of any kind, " +
+		"also for rows that have really changed, and undoes no withdrawal"
+	return kind
+}
+
+// readsDifferently reports whether an edit may give other values to rows that have not changed. Where the rows are
+// does not count: a team may export to a new path each day.
+func readsDifferently(before, after []byte) bool {
+	return !reflect.DeepEqual(tablesOf(before), tablesOf(after))
+}
+
+// tablesOf returns how a document reads its tables, by the name of a list, and by "" for the main table.
+func tablesOf(document []byte) map[string]tableSpec {
+	s, _ := decodeSpec(document) // a run reports an invalid one
+	tables := map[string]tableSpec{"": s.tableSpec}
+	for name, list := range s.Lists {
+		if list != nil {
+			tables[name] = list.tableSpec
+		}
+	}
+	for name, table := range tables {
+		table.Format = "" // it belongs to the path
+		tables[name] = table
+	}
+	return tables
+}
 
 // recreationRisk explains what a sync does without the state of its predecessor.
 const recreationRisk = "its first run sends every row, which overwrites newer values from other sources, such as an opt-out sent by identify"

@@ -134,7 +134,9 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 	if err != nil {
 		return err
 	}
-	if err := in.checkingSizes(ctx, r.to, newPagedComparison(in, r.store, r.to).run); err != nil {
+	comparison := newPagedComparison(in, r.store, r.to)
+	comparison.reloading = head.Version < r.job.Reloaded
+	if err := in.checkingSizes(ctx, r.to, comparison.run); err != nil {
 		return err
 	}
 	if !in.partial {

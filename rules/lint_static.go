@@ -17,6 +17,9 @@ func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnosti
 	return append(audience.Judge(defs, idle, &lintSemantics{}), celfunc.BeyondLimits(defs)...)
 }
 
+// CanRecur is [audience.Changed.CanRecur] with this package's semantics.
+func CanRecur(c *audience.Changed) bool { return c.CanRecur(&lintSemantics{}) }
+
 // lintSemantics evaluates comparisons and CEL expressions for the linter.
 type lintSemantics struct{ cel celLinter }
 

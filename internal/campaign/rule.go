@@ -3,6 +3,7 @@ package campaign
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -41,4 +42,42 @@ func FiresOnBacklog(d *audience.Definition, all map[membership.AudienceKey]*audi
 		return false
 	}
 	return d.HoldFor == 0 && fires(d.When)
+}
+
+// UnsentChanges returns a trait that can change again while its earlier change keeps a member in an audience, or "".
+// Such a change causes no entry. A rule that also negates a change of that trait ends the membership in between.
+// all has the audiences that d may refer to.
+func UnsentChanges(d *audience.Definition, all map[membership.AudienceKey]*audience.Definition) (path string) {
+	var recurring, negatedPaths []string
+	seen := make(map[membership.AudienceKey]bool)
+	var visit func(c audience.Condition, negated bool)
+	visit = func(c audience.Condition, negated bool) {
+		switch c := c.(type) {
+		case *audience.Changed:
+			if negated {
+				negatedPaths = append(negatedPaths, c.Path)
+			} else if rules.CanRecur(c) {
+				recurring = append(recurring, c.Path)
+			}
+		case *audience.Not:
+			negated = !negated
+		case *audience.Group:
+			negated = negated != (c.Kind == audience.None)
+		case *audience.Membership:
+			if other := all[c.Audience]; other != nil && !seen[c.Audience] {
+				seen[c.Audience] = true
+				visit(other.When, negated != c.NotMember)
+			}
+		}
+		for _, inner := range c.Inner() {
+			visit(inner, negated)
+		}
+	}
+	visit(d.When, false)
+	for _, path := range recurring {
+		if !slices.Contains(negatedPaths, path) {
+			return path
+		}
+	}
+	return ""
 }

@@ -51,6 +51,37 @@ func TestOnlyAShortAbsenceWithoutAHoldFiresOnBacklog(t *testing.T) {
 	}
 }
 
+func TestOnlyAChangeThatCanRecurGoesUnsent(t *testing.T) {
+	t.Parallel()
+	const anyChange = "{changed: x, within: 1d}"
+	changed := func(sides string) string { return "{changed: x, " + sides + ", within: 1d}" }
+	for when, want := range map[string]string{
+		anyChange:                                "x",
+		changed("to: [free, trial]"):             "x",
+		changed("to: {gte: 10}"):                 "x",
+		changed("from: [a, b], to: [b, c]"):      "x",
+		"{all: [{event: A}, " + anyChange + "]}": "x",
+		"{audience: inner}":                      "x",
+
+		changed("to: free"):                                           "",
+		changed("to: [free]"):                                         "",
+		changed("from: pro"):                                          "",
+		changed("from: {exists: false}"):                              "",
+		changed("to: {exists: false}"):                                "",
+		changed("from: {lt: 10}, to: {gte: 10}"):                      "",
+		changed("from: [pro, team], to: [free, trial]"):               "",
+		changed("from: {not_in: [a, b]}, to: [a, b]"):                 "",
+		"{none: [" + anyChange + "]}":                                 "",
+		"{audience: inner, is: not_member}":                           "",
+		"{all: [" + anyChange + ", {not: {changed: x, within: 1s}}]}": "",
+	} {
+		all := parseDefinitions(t, "[{audience: inner, when: "+anyChange+"}, {audience: a, when: "+when+"}]")
+		if got := UnsentChanges(all["a"], all); got != want {
+			t.Errorf("%s: got %q, want %q", when, got, want)
+		}
+	}
+}
+
 func TestRecipesSuitATrigger(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/recipes.md")
@@ -67,6 +98,9 @@ func TestRecipesSuitATrigger(t *testing.T) {
 		for key, d := range all {
 			if FiresOnBacklog(d, all) {
 				t.Errorf("%s needs hold_for", key)
+			}
+			if d.IsAudience() && UnsentChanges(d, all) != "" {
+				t.Errorf("%s sends only the first of several changes", key)
 			}
 			if d.IsAudience() && CountsUnsentEntries(d) {
 				t.Errorf("%s needs new_entries_only", key)

@@ -1,5 +1,7 @@
 package audience
 
+import "slices"
+
 // Changed is true for Within after a trait has changed from a value that satisfies From to one that satisfies To,
 // unless the change is undone. Both comparisons have the trait's path.
 type Changed struct {
@@ -111,13 +113,27 @@ func (l *linter) changedSide(key string, c *Comparison) (possible bool) {
 	return possible
 }
 
+// CanRecur reports whether one matching change can directly follow another, so that the condition stays true
+// through both. It assumes that a bare value in from or to is the trait's whole value.
+func (c *Changed) CanRecur(meaning Meaning) bool {
+	if namesOneValue(&c.From) || namesOneValue(&c.To) {
+		return false
+	}
+	l := linter{meaning: meaning}
+	from, to := l.test(&c.From), l.test(&c.To)
+	return slices.ContainsFunc(samplesOf(anyDomain, &c.From, &c.To), func(x any) bool { return from.of(x).holds && to.of(x).holds })
+}
+
+// namesOneValue reports whether a comparison requires one value, or a missing one.
+func namesOneValue(c *Comparison) bool {
+	return slices.ContainsFunc(c.Operators, func(o Operator) bool {
+		op, _ := o.Op.plain(len(o.Values()))
+		return op == OpEq || (op == OpExists && o.Operand == false)
+	})
+}
+
 // requiresOneValue reports whether from and to are the same bare value, or both require a missing one.
 func (c *Changed) requiresOneValue() bool {
 	identity := canonicalForm{identity: true}
-	if len(c.To.Operators) != 1 || identity.comparison(&c.From) != identity.comparison(&c.To) {
-		return false
-	}
-	o := c.To.Operators[0]
-	op, _ := identity.operator(&o)
-	return op == OpEq || (op == OpExists && o.Operand == false)
+	return len(c.To.Operators) == 1 && namesOneValue(&c.To) && identity.comparison(&c.From) == identity.comparison(&c.To)
 }

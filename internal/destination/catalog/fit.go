@@ -115,6 +115,11 @@ func (f *fitter) checkRule(d *audience.Definition) {
 		f.warnf("move most of the wait from the absent step to hold_for",
 			"when events arrive late, %s sends its message before the event that cancels it has arrived", d.Audience)
 	}
+	wantsOne := d.Cooldown > 0 || (d.MaxEntries != nil && d.MaxEntries.Count == 1)
+	if path := campaign.UnsentChanges(d, f.definitions); path != "" && !wantsOne {
+		f.warnf("to send each, see docs/reference/recipes.md#a-message-for-each-change; if one is meant, add max_entries with count: 1",
+			"a member of %s enters only once, so further changes of %s send nothing until they have exited", d.Audience, path)
+	}
 }
 
 // checkDates warns of a reminder that carries its upcoming date as of the entry.

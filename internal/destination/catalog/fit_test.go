@@ -102,6 +102,10 @@ func TestOnlyTriggersWarnOfTheirRule(t *testing.T) {
 		{"trigger", absence, "hold_for"},
 		{"trigger", "{event: A}, max_entries: {count: 1, per: day}", "new_entries_only"},
 		{"trigger", absence + ", hold_for: 14m, max_entries: {count: 1, per: day, new_entries_only: true}", ""},
+		{"trigger", "{changed: tracking, within: 1d}", "a-message-for-each-change"},
+		{"trigger", "{changed: tracking, within: 1d}, max_entries: {count: 1, per: day, new_entries_only: true}", ""},
+		{"trigger", "{changed: tracking, within: 1d}, cooldown: 7d", ""},
+		{"mirror", "{changed: tracking, within: 1d}", ""},
 		{"mirror", absence + ", max_entries: {count: 1, per: day}", ""},
 	} {
 		const format = "[{audience: a, when: %s}, {destination: d, audience: a, url: 'https://d.example', mode: %s}]"

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	campaigns "github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -14,6 +15,7 @@ type facts struct {
 	*campaign
 	*person
 	rule     *audience.Definition
+	all      map[membership.AudienceKey]*audience.Definition // those that the rule may refer to
 	now      *membership.Explanation
 	launched int64
 	entries  []destination.Delivery // newest first
@@ -48,7 +50,12 @@ func (f *facts) judge() verdict {
 	case f.now.SignedInAs != "" && began == 0 && next == nil && !f.now.Member && (last == nil || last.Outcome != destination.OutcomeDelivered):
 		return verdict{code: SignedIn, text: say("Signed in as {}, and the campaign continues under that ID", f.now.SignedInAs)}
 	case unsettled && f.now.Member, last != nil && !movedOn:
-		return f.outcome(last)
+		v := f.outcome(last)
+		expectsMore := began > last.At.UnixMilli() || campaigns.UnsentChanges(f.rule, f.all) != ""
+		if v.code == Sent && f.now.Member && expectsMore {
+			v.text = say("{}; still a member since then, so later events and changes send nothing", v.text)
+		}
+		return v
 	}
 	v := f.withoutEntry(next)
 	if i := slices.IndexFunc(f.entries, func(d destination.Delivery) bool { return d.Outcome == destination.OutcomeDelivered }); i >= 0 {

@@ -226,6 +226,10 @@ func (g *gatherer) judge(ctx context.Context, c *campaign, p *person) (verdict, 
 		return verdict{}, err
 	}
 	f := &facts{campaign: c, person: p, rule: find(definitions, c.Audience), now: now, launched: launched.UnixMilli()}
+	f.all = make(map[membership.AudienceKey]*audience.Definition, len(definitions))
+	for _, d := range definitions {
+		f.all[d.Audience] = d.Definition
+	}
 	f.entries = slices.DeleteFunc(entries, func(d destination.Delivery) bool { return d.Key != p.Key && !p.holds(d.Key, d.At.UnixMilli()) })
 	f.explainAt = func(at int64) *membership.Explanation {
 		return g.replay(ctx, p.Inspection, now, at)

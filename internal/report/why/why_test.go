@@ -104,6 +104,8 @@ func sentence(f *facts) string {
 func TestSentenceFollowsTheLatestActivity(t *testing.T) {
 	t.Parallel()
 	const checked = ", when the address and consent are checked."
+	const once = "; still a member since then, so later events and changes send nothing."
+	const numbers = `09:00 traits {"tracking":"A"}; 10:00 traits {"tracking":"B"}; 10:30 traits {"tracking":"C"}`
 	for _, c := range []struct{ rule, story, now, want string }{
 		{reminder, "10:00 Viewed", "11:00", "not_started: No Checkout is recorded, and the rule needs one."},
 		{reminder, "10:00 Checkout", "10:05", "waiting: Still waiting: the message is due at 10:15" + checked},
@@ -118,6 +120,11 @@ func TestSentenceFollowsTheLatestActivity(t *testing.T) {
 		{reminder + holdout, "10:00 Checkout", "10:05", "held_out: Checkout at 10:00, but will be held out for comparison at 10:15, and gets no message."},
 		{reminder + holdout, "10:00 Checkout", "10:20", "held_out: Held out since 10:15 for comparison, and gets none of this campaign's messages."},
 		{reminder + ", status: paused", "10:00 Checkout", "10:20", "inactive: The campaign's rule is paused, so nobody enters."},
+
+		{"when: {changed: tracking, within: 1h}", numbers, "11:00", "sent: Sent at 10:00" + once},
+		{"when: {changed: tracking, within: 1h}", numbers, "12:00", "sent: Sent at 10:00."},
+		{"when: {event: Story, within: 1d}", "10:00 Story; 10:30 Story", "11:00", "sent: Sent at 10:00" + once},
+		{"when: {event: Story, within: 1d}", "10:00 Story", "11:00", "sent: Sent at 10:00."},
 
 		{filtered, `10:00 Checkout {"total":5}`, "11:00", "condition: Checkout at 10:00 does not pass the rule's filter."},
 		{filtered, `10:00 Checkout {"total":70}; 10:02 Ordered; 10:09 Ordered {"paid":true}`, "11:00", "cancelled: Ordered at 10:09, before the message was due."},

@@ -94,6 +94,8 @@ type delivery struct {
 	onlyCurrent bool
 	// initial is set if the transition is older than its destination.
 	initial bool
+	// began is the subscription's, if initial is set. It is 0 in a redrive.
+	began uint64
 	// reopened is set for the retry of an open entry, which is acknowledged already.
 	reopened *openEntry
 	// inPlaceOf is the guest's entry that a campaign sends this one for, or nil.

@@ -191,8 +191,15 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 	if info.NumAckPending == 0 {
 		scan.After = info.Delivered.Stream
 	}
-	var delivered []*record          // to a node, which may have settled them
-	initial := make(map[string]bool) // by subject: an initial sync sends only the last transition of each
+	var delivered []*record // to a node, which may have settled them
+	count := func(r *record) {
+		if r.seq <= info.Delivered.Stream {
+			delivered = append(delivered, r)
+		} else {
+			c.drop.Pending++
+		}
+	}
+	initial := make(map[string]*record) // by subject: an initial sync sends only the last transition of each
 	err := c.conn.Scan(ctx, subject.StreamTransitions, scan, func(m *jetstream.RawStreamMsg) error {
 		if m.Time.After(info.TimeStamp) {
 			return errEnough
@@ -200,21 +207,17 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 		r, _ := newRecord(m.Subject, m.Sequence, m.Time, m.Header, m.Data) // an unreadable one is never sent
 		r.data = nil
 		switch dropped := c.drops(r); {
-		case r.seq <= info.Delivered.Stream:
-			if dropped {
-				delivered = append(delivered, r)
-			}
+		case r.seq <= c.began && dropped:
+			initial[r.subject] = r
 		case r.seq <= c.began:
-			initial[r.subject] = dropped
+			delete(initial, r.subject)
 		case dropped:
-			c.drop.Pending++
+			count(r)
 		}
 		return nil
 	})
-	for _, dropped := range initial {
-		if dropped {
-			c.drop.Pending++
-		}
+	for _, r := range initial {
+		count(r)
 	}
 	if err != nil && !errors.Is(err, errEnough) {
 		return err

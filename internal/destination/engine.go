@@ -221,7 +221,7 @@ func (e *Engine) consumerConfig(ctx context.Context, lastSeq uint64) (jetstream.
 		cfg.Metadata[ownerKey] = "nodes"
 	}
 	if d.FromMembers {
-		cfg.DeliverPolicy, cfg.Metadata[beganKey] = jetstream.DeliverLastPerSubjectPolicy, strconv.FormatUint(lastSeq, 10)
+		cfg.DeliverPolicy, cfg.Metadata[beganKey] = jetstream.DeliverAllPolicy, strconv.FormatUint(lastSeq, 10)
 	} else if since := e.cfg.Since; !since.IsZero() {
 		// NATS may resolve a consumer's start time on a replica that is catching up, and then delivers older messages.
 		first, err := e.filter.read(ctx, query{Since: &since, Next: ">"})

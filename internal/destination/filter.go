@@ -163,6 +163,8 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 		return verdict{skip: SkipErased}, err
 	case f.isKeyedExit(d):
 		return f.keyedExit(ctx, d, last)
+	case last.seq != d.seq && last.seq <= d.began:
+		return verdict{skip: skipIgnored}, nil
 	case last.seq != d.seq && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaceable(d.record)):
 		return verdict{skip: SkipSuperseded}, nil
 	case f.joins && d.isMerge(usher.Exited):

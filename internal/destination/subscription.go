@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/gap"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 // subscription is one process's use of a destination's consumer.
@@ -88,6 +89,9 @@ func (s *subscription) run(ctx context.Context) error {
 		start.window = s.idleWindow()
 	}
 	s.update(ctx, info, start)
+	if !startedWithList(info) {
+		leader.Preload(ctx, s.nc, info, s.began)
+	}
 	stopOutcomes := s.outcomes.start(ctx)
 	finish := func() {
 		s.running.Wait()
@@ -183,9 +187,11 @@ func (s *subscription) schedule(t *term, d *delivery) {
 		return
 	}
 	skip := s.filter.onArrival(d.record)
-	if d.seq <= s.began { // an initial sync; after a restore it also meets older transitions
-		if d.onlyCurrent, d.initial = true, true; d.Type == usher.Exited {
+	if d.seq <= s.began {
+		d.onlyCurrent, d.initial, d.began = true, true, s.began
+		if d.Type == usher.Exited {
 			skip = skipIgnored
+			s.withdrawEntry(t, d)
 		}
 	}
 	if d.subject == s.summonsSubject() {
@@ -195,7 +201,12 @@ func (s *subscription) schedule(t *term, d *delivery) {
 		t.scheduler.add(d)
 		return
 	}
-	o := outcome{delivery: d, skip: skip}
+	s.skip(t, d, skip)
+}
+
+// skip settles a delivery that the scheduler does not have. The caller holds s.mu.
+func (s *subscription) skip(t *term, d *delivery, reason Skip) {
+	o := outcome{delivery: d, skip: reason}
 	t.scheduler.tally.settle([]outcome{o})
 	s.outcomes.add(o)
 	s.drop(t, d.seq)

@@ -33,9 +33,6 @@ const (
 	// consumeGroup is a consumer's only priority group. The server pins the group to one replica for as long
 	// as that replica keeps pulling.
 	consumeGroup = "replicas"
-	// startSeqKey is the metadata key under which a [FromMembers] consumer stores the stream's last sequence at
-	// its creation.
-	startSeqKey = "usher_began"
 	// pullExpiry is how often an idle replica renews its pull request. After pinTimeout without one, the server
 	// pins another replica.
 	pullExpiry = 2 * time.Second
@@ -58,7 +55,8 @@ type consumeConfig struct {
 }
 
 // FromMembers starts a new consumer with the current members instead of only
-// future transitions. It does not affect an existing consumer.
+// future transitions. It does not affect an existing consumer. The entry of a
+// member who exits before their turn is left out.
 func FromMembers() ConsumeOption {
 	return func(c *consumeConfig) { c.members = true }
 }
@@ -130,7 +128,8 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 		if cfg.ready != nil && *cfg.ready != nil {
 			(*cfg.ready)()
 		}
-		err = newDispatcher(c, consumer, cfg, do).run(ctx)
+		load := c.newMemberLoad(ctx, &consumer.CachedInfo().Config)
+		err = newDispatcher(c, consumer, cfg, load, do).run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("consume %s as %s: %w", audienceOrAll(audience), name, err)
@@ -190,8 +189,8 @@ func (c *Client) ensureConsumer(ctx context.Context, name string, audience Audie
 		return nil, classify(err)
 	}
 	if cfg.members {
-		want.DeliverPolicy = jetstream.DeliverLastPerSubjectPolicy
-		want.Metadata = map[string]string{startSeqKey: strconv.FormatUint(stream.CachedInfo().State.LastSeq, 10)}
+		want.DeliverPolicy, want.AckWait = jetstream.DeliverAllPolicy, markAckWait(cfg.takeover)
+		want.Metadata = map[string]string{historyEndKey: strconv.FormatUint(stream.CachedInfo().State.LastSeq, 10)}
 	}
 	have, err := stream.Consumer(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -205,11 +204,17 @@ func (c *Client) ensureConsumer(ctx context.Context, name string, audience Audie
 			have, err = stream.Consumer(ctx, name)
 		}
 	}
-	if err != nil || have.CachedInfo().Config.AckWait == cfg.takeover {
-		return have, classify(err)
+	if err != nil {
+		return nil, classify(err)
 	}
-	changed := have.CachedInfo().Config
-	changed.AckWait = cfg.takeover
+	changed, ackWait := have.CachedInfo().Config, cfg.takeover
+	if isMarked(&changed) && c.mayReadTransitions(ctx) {
+		ackWait = markAckWait(ackWait)
+	}
+	if changed.AckWait == ackWait {
+		return have, nil
+	}
+	changed.AckWait = ackWait
 	have, err = natslink.Resend(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
 		return stream.UpdateConsumer(ctx, changed)
 	})
@@ -250,6 +255,7 @@ type dispatcher struct {
 	client   *Client
 	consumer jetstream.Consumer
 	cfg      consumeConfig
+	load     *memberLoad
 	handler  func(context.Context, Transition) error
 	slots    chan struct{}  // semaphore for concurrent handler calls
 	stopping chan struct{}  // closed at shutdown: no new attempt starts
@@ -261,7 +267,6 @@ type dispatcher struct {
 	gaps        *gap.Detector
 	queues      map[UserKey][]*delivery // in stream order; the first is being handled
 	bySeq       map[uint64]*delivery    // the same deliveries, by stream sequence
-	startSeq    uint64                  // the stream's last sequence at the consumer's creation; 0 without FromMembers
 	consumerSeq uint64                  // consumer sequence of the latest delivery
 	pinnedSince uint64                  // every delivery from this stream sequence on came to this replica
 	ackFloor    uint64                  // ack floor: all replicas have finished up to this stream sequence
@@ -276,11 +281,12 @@ type delivery struct {
 	msg        jetstream.Msg // the latest copy; a reconnection can cause a redelivery
 }
 
-func newDispatcher(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do func(context.Context, Transition) error) *dispatcher {
-	startSeq, _ := strconv.ParseUint(consumer.CachedInfo().Config.Metadata[startSeqKey], 10, 64) // absent: 0
+func newDispatcher(
+	c *Client, consumer jetstream.Consumer, cfg consumeConfig, load *memberLoad, do func(context.Context, Transition) error,
+) *dispatcher {
 	delivered := consumer.CachedInfo().Delivered
 	return &dispatcher{
-		client: c, consumer: consumer, cfg: cfg, handler: do, startSeq: startSeq,
+		client: c, consumer: consumer, cfg: cfg, handler: do, load: load,
 		gaps:  gap.New(delivered.Consumer, delivered.Stream),
 		slots: make(chan struct{}, cfg.concurrency), stopping: make(chan struct{}),
 		queues: make(map[UserKey][]*delivery), bySeq: make(map[uint64]*delivery),
@@ -289,6 +295,9 @@ func newDispatcher(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do
 
 // run dispatches messages until ctx ends, and then waits for the running handlers.
 func (c *dispatcher) run(ctx context.Context) error {
+	if !c.load.listed && !c.load.unchecked {
+		leader.Preload(ctx, c.client.nc, c.consumer.CachedInfo(), c.load.end)
+	}
 	messages, err := c.consumer.Messages(
 		jetstream.PullPriorityGroup(consumeGroup), jetstream.PullMaxMessages(consumePendingMax),
 		jetstream.PullExpiry(pullExpiry), jetstream.WithMessagesErrOnMissingHeartbeat(false))
@@ -352,12 +361,10 @@ func (c *dispatcher) enqueue(ctx context.Context, m jetstream.Msg) error {
 	defer c.mu.Unlock()
 	if meta.Sequence.Consumer != c.consumerSeq+1 {
 		c.pinnedSince = d.seq // another replica received messages in between
+		c.load.handedOver.Store(true)
 	}
 	c.consumerSeq = meta.Sequence.Consumer
-	d.transition.AfterGap = c.gaps.Observe(c.consumerSeq, d.seq, d.prevSeq, meta.NumDelivered == 1) && d.prevSeq > c.startSeq
-	if t.Type == Exited && d.seq <= c.startSeq {
-		return m.Ack() // exited before a FromMembers consumer was created
-	}
+	d.transition.AfterGap = c.gaps.Observe(c.consumerSeq, d.seq, d.prevSeq, meta.NumDelivered == 1) && d.prevSeq > c.load.end
 	if same := c.bySeq[d.seq]; same != nil {
 		same.msg = m
 		return nil
@@ -444,7 +451,7 @@ func (c *dispatcher) handleWithRetries(ctx context.Context, d *delivery) error {
 		err := c.handleOnce(ctx, d, n)
 		<-c.slots
 		switch {
-		case err == nil, errors.Is(err, errErased):
+		case err == nil, errors.Is(err, errObsolete):
 			return nil
 		case ctx.Err() != nil, errors.Is(err, errStopping):
 			return errStopping
@@ -529,16 +536,22 @@ func (c *dispatcher) heartbeat(ctx context.Context) {
 // without a check that the stream still has it.
 const freshFor = 100 * time.Millisecond
 
-// errErased reports that the user was erased while the transition waited in memory.
-var errErased = errors.New("the user was erased")
+// errObsolete reports that the user was erased while the transition waited in memory, or that it belongs to a past
+// membership from before the consumer's creation.
+var errObsolete = errors.New("the transition is obsolete")
 
-// handleOnce makes attempt n at a transition, unless its user has been erased. The error is
-// the callback's, [errErased] or [errStopping].
+// handleOnce makes attempt n at a transition, unless it is obsolete. The error is
+// the callback's, [errObsolete] or [errStopping].
 func (c *dispatcher) handleOnce(ctx context.Context, d *delivery, n int) error {
-	if n > 1 || time.Since(d.received) >= freshFor {
-		if err := c.checkErased(ctx, d); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case d.seq <= c.load.end:
+		err = c.checkMember(ctx, d)
+	case n > 1 || time.Since(d.received) >= freshFor:
+		err = c.checkErased(ctx, d)
+	}
+	if err != nil {
+		return err
 	}
 	return callHandler(ctx, c.handler, d.transition)
 }
@@ -555,14 +568,14 @@ func callHandler[T interface{ ID() string }](ctx context.Context, do func(contex
 	return do(ctx, t)
 }
 
-// checkErased returns errErased if the transition's user was erased. It retries until the server responds. A
+// checkErased returns errObsolete if the transition's user was erased. It retries until the server responds. A
 // client that may not read single messages skips the check.
 func (c *dispatcher) checkErased(ctx context.Context, d *delivery) error {
 	for n := 0; !c.skipErasureCheck.Load(); n++ {
 		erased, err := c.isErased(ctx, d)
 		switch {
 		case err == nil && erased:
-			return errErased
+			return errObsolete
 		case err == nil:
 			return nil
 		case leader.Denied(c.client.nc, subject.StreamTransitions):
@@ -574,15 +587,20 @@ func (c *dispatcher) checkErased(ctx context.Context, d *delivery) error {
 	return nil
 }
 
+// subjectOf returns the subject of a transition's membership record.
+func (c *dispatcher) subjectOf(d *delivery) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return d.msg.Subject()
+}
+
 // isErased reports whether an erasure removed the transition from the stream. A missing transition was erased,
 // unless enough later ones of its membership record have displaced it.
 func (c *dispatcher) isErased(ctx context.Context, d *delivery) (erased bool, err error) {
 	if m, err := leader.Get(withDefaultTimeout(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Seq: d.seq}); err != nil || m != nil {
 		return false, err
 	}
-	c.mu.Lock()
-	record := d.msg.Subject()
-	c.mu.Unlock()
+	record := c.subjectOf(d)
 	m, err := leader.Get(withDefaultTimeout(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Last: record})
 	if err != nil || m == nil {
 		return err == nil, err

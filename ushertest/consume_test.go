@@ -196,15 +196,16 @@ func TestConsumeTakesOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	had, gone := make(chan struct{}), make(chan struct{})
+	ready, had, gone := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	ended := make(chan error, 1)
 	go func() {
 		ended <- first.Consume(t.Context(), "mailer", "carts", func(context.Context, usher.Transition) error {
 			close(had)
 			<-gone
 			return errors.New("gone")
-		}, usher.FromMembers(), usher.WithTakeover(takeover))
+		}, usher.WithReady(func() { close(ready) }), usher.WithTakeover(takeover))
 	}()
+	<-ready
 	publish(t, i, "Added", "u")
 	<-had
 	nc.Close()
@@ -275,7 +276,7 @@ func TestConsumeRetriesDisplaced(t *testing.T) {
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)
 	var healthy atomic.Bool
-	failed, told := newTold(), newTold()
+	failed, told, ready := newTold(), newTold(), make(chan struct{})
 	defer consume(t, i.Client, func(_ context.Context, tr usher.Transition) error {
 		if !healthy.Load() {
 			failed.add(tr)
@@ -283,7 +284,9 @@ func TestConsumeRetriesDisplaced(t *testing.T) {
 		}
 		told.add(tr)
 		return nil
-	}, usher.WithBackoff(10*time.Millisecond, 10*time.Millisecond), usher.WithAttempts(1_000_000), usher.FromMembers())()
+	}, usher.WithBackoff(10*time.Millisecond, 10*time.Millisecond), usher.WithAttempts(1_000_000),
+		usher.WithReady(func() { close(ready) }))()
+	<-ready
 	publish(t, i, "Added", "u")
 	failed.await(t, 1)
 	for range 101 {

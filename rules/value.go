@@ -107,6 +107,29 @@ func (v *value) scalar() bool {
 	return v.kind == textValue || v.kind == numberValue || v.kind == boolValue
 }
 
+// Blank reports whether a value with one of encoding/json's types satisfies blank: true.
+func Blank(x any) bool {
+	v := valueOf(x)
+	return v.blank()
+}
+
+// blank reports whether the value is missing or empty. A list is blank if all its members are, because a path through
+// rows gives one member for each row.
+func (v *value) blank() bool {
+	switch v.kind {
+	case missingValue:
+		return true
+	case textValue:
+		return strings.TrimSpace(v.text) == ""
+	case objectValue:
+		return len(v.object()) == 0
+	case listValue:
+		return !slices.ContainsFunc(v.list(), func(x any) bool { return !Blank(x) })
+	default:
+		return false
+	}
+}
+
 // scalars iterates over the scalar members of a list, or over the value itself if it is a scalar.
 func (v *value) scalars(yield func(value) bool) {
 	if v.kind != listValue {

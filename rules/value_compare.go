@@ -96,6 +96,9 @@ func (p *predicate) whole(v *value, now int64) bool {
 	if p.op == audience.OpExists {
 		return (v.kind != missingValue) == p.operand.truth
 	}
+	if p.op == audience.OpBlank {
+		return v.blank() == p.operand.truth
+	}
 	wanted, scalars := true, 0
 	for i := range p.list {
 		one := comparison{{op: audience.OpEq, operand: p.list[i], mode: p.mode}}

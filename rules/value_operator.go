@@ -88,7 +88,7 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		return p.preparePattern(o)
 	case audience.OpSome:
 		return p.prepareRows(o)
-	case audience.OpExists:
+	case audience.OpExists, audience.OpBlank:
 		p.scope = ofWhole
 		return p, requireKind(o, &p.operand, boolValue)
 	case audience.OpBefore, audience.OpAfter:

@@ -133,6 +133,11 @@ func satisfyingValue(ops []audience.Operator) (any, bool) {
 		}
 	case audience.OpExists:
 		return true, o.Operand == true
+	case audience.OpBlank:
+		if o.Operand == true {
+			return "", true
+		}
+		return true, true
 	}
 	return nil, false
 }

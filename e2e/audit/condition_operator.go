@@ -61,6 +61,10 @@ func holds(v any, c *audience.Comparison, now int64) bool {
 			if (v != missing) != op.Operand.(bool) { //nolint:forcetypeassert // the parser's promise
 				return false
 			}
+		case op.Op == audience.OpBlank:
+			if op.Operand != any(isBlank(v)) {
+				return false
+			}
 		case op.Op == audience.OpIncludesAll:
 			for _, wanted := range members(op.Operand) {
 				if !someFits(v, []audience.Operator{{Op: audience.OpEq, Operand: wanted}}, c.IgnoreCase, now) {
@@ -75,6 +79,19 @@ func holds(v any, c *audience.Comparison, now int64) bool {
 		}
 	}
 	return len(positive) == 0 || someFits(v, positive, c.IgnoreCase, now)
+}
+
+// isBlank reports whether a value has nothing but white space, empty objects and lists of those.
+func isBlank(v any) bool {
+	switch v := v.(type) {
+	case string:
+		return !strings.ContainsFunc(v, func(r rune) bool { return !unicode.Is(unicode.White_Space, r) })
+	case map[string]any:
+		return len(v) == 0
+	case []any:
+		return !slices.ContainsFunc(v, func(member any) bool { return !isBlank(member) })
+	}
+	return v == missing
 }
 
 // someFits reports whether one member of a value satisfies all operators. Lists and objects satisfy none.

@@ -43,7 +43,7 @@ func (d *generator) whereComparison() audience.Comparison {
 	case 8:
 		return d.dateComparison(pick(d.Source, "seen", "traits.renewed", "context.seen"))
 	}
-	return compare(pick(d.Source, "plan", "price", "gone", "traits.plan", "context.page.path"), audience.OpExists, d.chance(50))
+	return compare(pick(d.Source, "plan", "price", "gone", "traits.plan", "context.page.path"), d.presence(), d.chance(50))
 }
 
 func (d *generator) contextWhere() audience.Comparison {
@@ -109,7 +109,11 @@ func (d *generator) traitComparison() audience.Comparison {
 	case 6:
 		return compare("vip", pick(d.Source, audience.OpEq, audience.OpNeq), d.chance(50))
 	}
-	return compare(pick(d.Source, "plan", "age", "address", "address.city"), audience.OpExists, d.chance(50))
+	return compare(pick(d.Source, "plan", "age", "address", "address.city"), d.presence(), d.chance(50))
+}
+
+func (d *generator) presence() audience.Op {
+	return pick(d.Source, audience.OpExists, audience.OpBlank)
 }
 
 func (d *generator) textComparison(path string) audience.Comparison {

@@ -40,14 +40,15 @@ func numericOps() []audience.Op {
 }
 
 func textOps() []audience.Op {
-	return append(numericOps(), audience.OpExists, audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith, audience.OpMatches)
+	return append(numericOps(), audience.OpExists, audience.OpBlank,
+		audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith, audience.OpMatches)
 }
 
 // operator draws the operand of an operator.
 func (d *generator) operator(op audience.Op, s valueKind) audience.Operator {
 	o := audience.Operator{Op: op}
 	switch op {
-	case audience.OpExists:
+	case audience.OpExists, audience.OpBlank:
 		o.Operand = d.chance(50)
 	case audience.OpBetween:
 		o.Operand = []any{bound(s.operand()), bound(s.operand())}
@@ -105,7 +106,7 @@ func (d *generator) comparison(path string, s valueKind, ops ...audience.Op) aud
 // foldable reports whether ignoring case can affect an operator.
 func foldable(o audience.Operator) bool {
 	switch o.Op {
-	case audience.OpExists, audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo:
+	case audience.OpExists, audience.OpBlank, audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo:
 		return false
 	}
 	return o.Operand != true && o.Operand != false

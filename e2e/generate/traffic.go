@@ -282,7 +282,7 @@ func (t *Traffic) align(doc map[string]any, now int64) (fault string) {
 func (t *Traffic) properties(now int64) map[string]any {
 	p := map[string]any{}
 	if t.chance(70) {
-		p["plan"] = pick(t.Source, append(plans(), nil, 10, true, 10.5, []any{"free", "Pro"}, []any{10, "trial", map[string]any{}})...)
+		p["plan"] = pick(t.Source, append(plans(), nil, t.blank(), 10, true, 10.5, []any{"free", "Pro"}, []any{10, "trial", map[string]any{}})...)
 	}
 	if t.chance(70) {
 		p["price"] = pick[any](t.Source, 0, 9.5, 10, 10.0, 100, 120.25, -3, 0.1, "10", "9.50", "-3", "010", "1e2", 9007199254740993, []any{10, "9.5", nil}, []any{}, nil)
@@ -358,7 +358,7 @@ func (t *Traffic) context(user string, now int64) map[string]any {
 func (t *Traffic) traits(now int64) map[string]any {
 	p := map[string]any{}
 	if t.chance(50) {
-		p["plan"] = pick(t.Source, append(plans(), nil, nil, 10, []any{"free", "Pro"})...)
+		p["plan"] = pick(t.Source, append(plans(), nil, nil, t.blank(), 10, []any{"free", "Pro"})...)
 	}
 	if t.chance(40) {
 		p["age"] = pick[any](t.Source, 10, 9.5, 100, nil, "10", "10.0", "9.5", 0)
@@ -460,4 +460,9 @@ func (t *Traffic) invalidate(m *Message, doc map[string]any) {
 		panic(fmt.Sprintf("generate: %v cannot be encoded: %v", doc, err))
 	}
 	m.Payload = payload
+}
+
+// blank draws a value that is blank, or nearly so.
+func (t *Traffic) blank() any {
+	return pick[any](t.Source, "", " \t\u00a0", []any{}, []any{"", nil}, []any{"", "pro"}, 0)
 }

@@ -150,7 +150,7 @@ func numericOps() []string {
 }
 
 func textOps() []string {
-	return []string{"exists", "contains", "not_contains", "starts_with", "ends_with", "matches"}
+	return []string{"exists", "blank", "contains", "not_contains", "starts_with", "ends_with", "matches"}
 }
 
 // wholeKinds are those that only the whole language has.

@@ -65,6 +65,10 @@ func changedSideText(key string, c *Comparison) string {
 			return ""
 		case op == OpExists:
 			return " " + key + " no value"
+		case op == OpBlank && o.Operand == true:
+			return " " + key + " a blank value"
+		case op == OpBlank:
+			return " " + key + " a value that is not blank"
 		case op == OpEq && one:
 			return " " + key + " " + OperandText(o.Values()[0])
 		case op == OpEq, op == OpIn:

@@ -107,6 +107,8 @@ func operatorFor(word string) Op {
 		return OpMatches
 	case "isset", "notnull", "isnotnull":
 		return OpExists
+	case "empty", "isempty", "isblank":
+		return OpBlank
 	case "olderthan":
 		return OpMoreThanAgo
 	case "elemmatch":

@@ -40,6 +40,7 @@ const (
 	OpEndsWith    Op = "ends_with"
 	OpMatches     Op = "matches"
 	OpExists      Op = "exists"
+	OpBlank       Op = "blank"
 	OpBefore      Op = "before"
 	OpAfter       Op = "after"
 	OpWithinLast  Op = "within_last"
@@ -49,6 +50,10 @@ const (
 	OpIncludesAny Op = "includes_any" // as in
 	OpIncludesAll Op = "includes_all"
 )
+
+// TestsPresence reports whether the operator asks only whether there is a value. Its operand is a boolean, which
+// the value is not compared with.
+func (op Op) TestsPresence() bool { return op == OpExists || op == OpBlank }
 
 // Operator is one operator with its operand. The operand's type depends on the operator:
 //   - within_last, within_next, more_than_ago, and all but exists on a session's durations: [Millis]
@@ -103,7 +108,8 @@ func (s operandScope) operators() []Op {
 	case operandNumber, operandDuration:
 		return append(ops, OpExists)
 	}
-	ops = append(ops, OpExists, OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpIncludes, OpIncludesAny, OpIncludesAll)
+	ops = append(ops, OpExists, OpBlank, OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches)
+	ops = append(ops, OpBefore, OpAfter, OpIncludes, OpIncludesAny, OpIncludesAll)
 	if !s.text {
 		ops = append(ops, OpSome)
 	}
@@ -203,7 +209,7 @@ func (s operandScope) example() string {
 	case operandDuration:
 		return "gte: 5m"
 	}
-	return "exists: true"
+	return "blank: false"
 }
 
 // operators adds operators to out and returns it.
@@ -282,6 +288,12 @@ func operatorText(o Operator) string {
 	}
 	sign := map[Op]string{OpEq: "=", OpNeq: "!=", OpGt: ">", OpGte: ">=", OpLt: "<", OpLte: "<="}[op]
 	word := cmp.Or(sign, string(op))
+	if op == OpBlank && operand == false {
+		return "not blank"
+	}
+	if op == OpBlank {
+		return word
+	}
 	if o.Ref != "" {
 		return word + " " + o.Ref
 	}

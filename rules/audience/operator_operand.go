@@ -33,7 +33,7 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 		o.Operand = p.operandList(n, what, scope)
 	case OpSome:
 		o.Operand = p.rows(n, scope)
-	case OpExists:
+	case OpExists, OpBlank:
 		o.Operand = p.boolean(n, what)
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith:
 		p.textOperand(n, what)

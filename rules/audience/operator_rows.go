@@ -164,7 +164,15 @@ func (l *linter) sharedList(all []Comparison) {
 // needsRow reports whether one row is enough to satisfy an operator. A negation is about all
 // rows, and a reference cannot move into some.
 func needsRow(o Operator) bool {
-	return o.Ref == "" && o.Op != OpNeq && o.Op != OpNotIn && o.Op != OpNotContains && (o.Op != OpExists || o.Operand == true)
+	switch o.Op {
+	case OpNeq, OpNotIn, OpNotContains:
+		return false
+	case OpExists:
+		return o.Operand == true
+	case OpBlank:
+		return o.Operand == false
+	}
+	return o.Ref == ""
 }
 
 // segmentObject reports whether the Segment spec defines a path as an object.

@@ -10,7 +10,7 @@ func TestOperatorsFitWhereTheSpecSays(t *testing.T) {
 	const (
 		numbers = "eq neq gt gte lt lte between in not_in"
 		lists   = " includes includes_any includes_all"
-		texts   = " contains not_contains starts_with ends_with matches"
+		texts   = " blank contains not_contains starts_with ends_with matches"
 		dates   = " before after"
 		ages    = " within_last within_next more_than_ago some"
 		refs    = "eq neq gt gte lt lte contains not_contains starts_with ends_with before after includes"
@@ -68,7 +68,7 @@ func operandFor(op Op, operands map[Op]string) string {
 		return "a"
 	case OpSome:
 		return "{a: 1}"
-	case OpExists:
+	case OpExists, OpBlank:
 		return "true"
 	case OpBefore, OpAfter:
 		return "2026-01-31T09:30:00Z"

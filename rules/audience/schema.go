@@ -303,6 +303,7 @@ func operatorDescriptions() map[string]string {
 		"not_in": "The opposite of in: also true of a missing value.", "contains": "The text contains.",
 		"not_contains": "The opposite of contains: also true of a missing value.", "starts_with": "The text begins with.", "ends_with": "The text ends with.",
 		"matches": "The text matches the regular expression (RE2), anywhere.", "exists": "The value is present and not null; false tests the opposite.",
+		"blank":  "The value is missing, null, empty or only spaces; false tests the opposite. 0 and false are not blank.",
 		"before": "The date is before this one.", "after": "The date is after this one.",
 		"within_last": "The date is at most this long ago.", "more_than_ago": "The date is at least this long ago.",
 		"includes": "The same as eq.", "includes_any": "The same as in.",

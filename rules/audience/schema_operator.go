@@ -69,7 +69,7 @@ func schemaPlainOperand(op Op, scope operandScope) schema {
 		return schema{"type": "array", "items": schemaScalar(scope)}
 	case OpSome:
 		return schemaRows()
-	case OpExists:
+	case OpExists, OpBlank:
 		return schema{"type": "boolean"}
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith:
 		return schemaText(0, StringMax)

@@ -200,7 +200,7 @@ func looksLikePermission(trait *audience.Comparison, values []any) bool {
 			return true
 		}
 	}
-	testsPresence := slices.ContainsFunc(trait.Operators, func(op audience.Operator) bool { return op.Op == audience.OpExists })
+	testsPresence := slices.ContainsFunc(trait.Operators, func(op audience.Operator) bool { return op.Op.TestsPresence() })
 	return testsPresence && control.NamesRefusal(trait.Path)
 }
 
@@ -333,6 +333,8 @@ func (s *supposition) compare(trait *audience.Comparison) possible {
 		switch {
 		case op.Op == audience.OpExists:
 			holds = holds && op.Operand == any(s.value != nil)
+		case op.Op == audience.OpBlank:
+			holds = holds && op.Operand == any(rules.Blank(s.value))
 		case operands == nil || trait.IgnoreCase || op.Version:
 			return possible{}
 		default:

@@ -37,7 +37,9 @@ func describeOperator(o *audience.Operator) string {
 	list, many := o.Operand.([]any)
 	switch {
 	case o.Op == audience.OpExists:
-		return map[bool]string{true: "is set", false: "is not set"}[o.Operand == true]
+		return map[bool]string{true: "is present", false: "is missing"}[o.Operand == true]
+	case o.Op == audience.OpBlank:
+		return map[bool]string{true: "is not set", false: "is set"}[o.Operand == true]
 	case o.Op == audience.OpBetween && many, o.Op == audience.OpIncludesAll && many:
 		value = describeOperands(list, " and ")
 	case many:

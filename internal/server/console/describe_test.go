@@ -26,7 +26,7 @@ func TestInShort(t *testing.T) {
 		"{sequence: [{event: Checkout Started}, {absent: Order Completed, for: 90s}]}":                             "who completed this sequence in this session: Checkout Started then no Order Completed for 1 minute and 30 seconds",
 		"{any: [{audience: vip}, {session: duration, gte: 5m}]}":                                                   "who match any of these conditions: are in vip or have a session property duration that is 5 minutes or more",
 		"{sum: price, of: Product Added, since: Order Completed, gte: 1000}":                                       "who have a sum of price in Product Added in this session since the last Order Completed that is 1000 or more",
-		"{none: [{trait: plan, exists: true}, {audience: vip, is: not_member}]}":                                   "who match none of these conditions: have a trait plan that is set or are not in vip",
+		"{none: [{trait: plan, exists: true}, {audience: vip, is: not_member}]}":                                   "who match none of these conditions: have a trait plan that is present or are not in vip",
 		"{trait: cards, some: {type: credit, due: {within_next: 7d}}, count: 2}":                                   "who have a trait cards that has 2 or more rows (where type is credit and due is within the next 7 days)",
 		"{trait: cards, some: {}, count: 0}":                                                                       "who have a trait cards that has no row",
 		"{trait: born, yearly: true, within_last: 1d, tz: Asia/Tokyo}":                                             "who have a trait born that has an anniversary within the last 1 day in Asia/Tokyo",

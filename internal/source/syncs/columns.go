@@ -134,7 +134,7 @@ func (u traitUses) addComparison(prefix string, c *audience.Comparison) {
 			for i := range rows.Where {
 				u.addComparison(prefix+c.Path+".", &rows.Where[i])
 			}
-		} else if op.Op != audience.OpExists {
+		} else if !op.Op.TestsPresence() {
 			use.compared(op.Operand)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,7 +37,7 @@ public: true
 `
 
 // TestOpenFeature reads flags with the unmodified OFREP providers: from a node with a lookup
-// token, and from a gateway in Chromium with a public key. The scripts hold the assertions.
+// token, and from a gateway in Chromium with a public key and the manual's example. The scripts hold the assertions.
 func TestOpenFeature(t *testing.T) {
 	t.Parallel()
 	binary, err := program.Build("../../cmd/usher")
@@ -62,10 +63,15 @@ func TestOpenFeature(t *testing.T) {
 		node.HTTP + "/", node.Gateway,
 		run("tokens", "create", "flags", "--scope", "lookup"), run("keys", "create", "page", "--public", "--json"), run("keys", "create", "backend"),
 	}
+	snippets := program.CodeBlocks(t, "../../docs/reference/browser.md", "javascript")
+	web := slices.IndexFunc(snippets, func(code string) bool { return strings.Contains(code, "OFREPWebProvider") })
+	if web < 0 {
+		t.Fatal("the manual has no example of the web provider")
+	}
 	for interpreter, script := range map[string]string{"node": "openfeature.cjs", "../../bin/python/bin/python": "openfeature-python.py"} {
 		t.Run(script, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), interpreter, append([]string{"testdata/" + script}, args...)...)
-			cmd.Env = append(os.Environ(), "NODE_PATH=../../bin/events/node_modules")
+			cmd.Env = append(os.Environ(), "NODE_PATH=../../bin/events/node_modules", "WEB_SNIPPET="+snippets[web])
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("%v:\n%s", err, out)
 			}

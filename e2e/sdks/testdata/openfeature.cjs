@@ -66,14 +66,16 @@ async function browser() {
     '@openfeature/ofrep-web-provider': '/sdk/@openfeature/ofrep-web-provider/index.esm.js',
   }
   const statuses = new Set()
+  const [start, login] = process.env.WEB_SNIPPET.trim().split(/\n(?=.*after a login)/)
   const { page, close } = await open(
     `<script type="importmap">${JSON.stringify({ imports })}</script><script type="module">
-      import { OpenFeature } from '@openfeature/web-sdk'
-      import { OFREPWebProvider } from '@openfeature/ofrep-web-provider'
-      const provider = new OFREPWebProvider({ baseUrl: '${gateway}', headers: ${JSON.stringify(bearer(key))}, pollInterval: 100 })
-      await OpenFeature.setContext({ targetingKey: '${visitor}' })
-      await OpenFeature.setProviderAndWait(provider)
-      Object.assign(window, { OpenFeature, client: OpenFeature.getClient() })
+      const [gateway, writeKey, anonymousId] = ${JSON.stringify([gateway, key, visitor])}
+      ${start.replace('pollInterval: 5000', 'pollInterval: 100')}
+      window.logIn = async (usherToken) => {
+        ${login.replace('u_42', 'ann')}
+      }
+      window.first = OpenFeature.getClient().getObjectValue('recent', [])
+      window.client = OpenFeature.getClient()
     </script>`,
     (page) => page.on('response', (response) => response.url().includes('/ofrep/') && statuses.add(response.status())),
   )
@@ -87,7 +89,18 @@ async function browser() {
     await eventually(values, [true, ['mug']])
     const codes = await page.evaluate(() => [client.getBooleanDetails('risk', false).errorCode, client.getNumberDetails('views', 0).errorCode])
     assert.deepEqual(codes, ['FLAG_NOT_FOUND', 'FLAG_NOT_FOUND'])
-    await page.evaluate((usherToken) => OpenFeature.setContext({ targetingKey: 'ann', usherToken }), sign('ann'))
+
+    // A returning visitor's first answer is current, although the provider has seen an older one.
+    const site = page.url()
+    await page.goto('about:blank')
+    await view({ anonymousId: visitor }, 'cup')
+    const backend = await serverClient(api, lookupToken)
+    await eventually(() => backend.getObjectValue('recent', [], { targetingKey: visitor }), ['cup', 'mug'])
+    await page.goto(site)
+    await page.waitForFunction(() => window.client)
+    assert.deepEqual(await page.evaluate(() => window.first), ['cup', 'mug'])
+
+    await page.evaluate((usherToken) => logIn(usherToken), sign('ann'))
     await eventually(values, [true, ['teapot', 'kettle']])
   } finally {
     await close()

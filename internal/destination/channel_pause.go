@@ -37,12 +37,6 @@ func (s *Service) loadChannelSwitch(ctx context.Context, name string, created ti
 	return state, err
 }
 
-// channelPaused reads whether a campaign's channel is paused now.
-func (s *Service) channelPaused(ctx context.Context, d *stored) (bool, error) {
-	state, err := s.loadChannelSwitch(ctx, d.Destination.Channel, d.channelCreated)
-	return state.Paused, err
-}
-
 // PauseChannelAs stops the attempts of all campaigns on a channel at once, with an audit record.
 // Their entries are kept, up to their max_age. Pausing twice is no error.
 func (s *Service) PauseChannelAs(ctx context.Context, actor control.Actor, name string) error {

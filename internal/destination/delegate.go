@@ -199,5 +199,17 @@ func (s *Service) redriveHere(ctx context.Context, d *stored, tried []uint64) (R
 	if d.group() {
 		return s.redriveGroup(ctx, e, tried)
 	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if d.Destination.Channel != "" {
+		check := s.newSwitchCheck(d)
+		e.filter.paused = func(ctx context.Context) (bool, error) {
+			held, err := check.holds(ctx)
+			if held { // the caller's next round has the new settings
+				stop()
+			}
+			return held, err
+		}
+	}
 	return e.Redrive(ctx, tried...)
 }

@@ -38,8 +38,8 @@ type filter struct {
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
 	outcomes   *outcomeLog // nil for a webhook
-	// paused lets a trigger obey a pause or a skip that its node has yet to notice. It is nil for a webhook, and
-	// reads only the channel's switch for a redrive.
+	// paused lets a trigger obey a pause, a skip or a campaign's edit that its node has yet to notice. It is nil for a
+	// webhook, and for the redrive of a destination without a channel.
 	paused func(context.Context) (bool, error)
 
 	// readingOld is held while an old entry is read. The server reads its whole file, and stores nothing meanwhile.
@@ -138,7 +138,9 @@ func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error
 		if errors.Is(err, errBehind) {
 			return verdict{wait: min(max(time.Since(d.arrived)/4, recheckAfter/4), retryWaitMin)}, nil
 		}
-		if v.send != nil && f.paused != nil {
+		dropsMessage := f.cfg.Channel != "" && v.skip != "" && !v.staysOpen()
+		decides := err == nil && (v.send != nil || dropsMessage)
+		if decides && f.paused != nil {
 			if paused, err := f.paused(ctx); err != nil || paused {
 				return verdict{wait: retryWaitMin}, err
 			}

@@ -210,11 +210,7 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	}
 	if err == nil {
 		defer e.Close()
-		check := &switchCheck{
-			latest: s.conn.Records(pause.Records).Latest,
-			read:   func(ctx context.Context) (bool, error) { return s.overtaken(ctx, d) },
-		}
-		e.filter.paused = check.holds
+		e.filter.paused = s.newSwitchCheck(d).holds
 		return e.Run(ctx)
 	}
 	if info := consumer.CachedInfo(); info.NumWaiting == 0 && pinOf(info) == "" { // no other node runs it either

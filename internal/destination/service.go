@@ -102,8 +102,7 @@ type stored struct {
 	state   pause.Switch
 	invalid error // this build cannot read the document
 
-	channelCreated time.Time    // zero without a channel
-	channelState   pause.Switch // likewise
+	channelState pause.Switch // zero without a channel
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
@@ -121,7 +120,6 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	if d.state, err = s.loadSwitch(ctx, d); err != nil {
 		return nil, err
 	}
-	d.channelCreated = channel.Created
 	if d.channelState, err = s.loadChannelSwitch(ctx, r.Channel, channel.Created); err != nil {
 		return nil, err
 	}
@@ -159,21 +157,27 @@ type listing struct {
 	all       []*stored
 }
 
-// all returns the stored destinations by name. Callers share them, and must not change them.
-func (s *Service) all(ctx context.Context) ([]*stored, error) {
+// revisions returns those of a [listing]. They are zero if no destination was ever stored.
+func (s *Service) revisions(ctx context.Context) (none [3]uint64, err error) {
 	documents, err := s.control.ResourcesRevision(ctx, catalog.Kind)
 	if err != nil || documents == 0 {
-		return nil, err
+		return none, err
 	}
 	switches, err := s.conn.Records(pause.Records).Latest(ctx)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	channels, err := s.control.ResourcesRevision(ctx, control.KindChannel)
-	if err != nil {
+	return [3]uint64{documents, switches, channels}, err
+}
+
+// all returns the stored destinations by name. Callers share them, and must not change them.
+func (s *Service) all(ctx context.Context) ([]*stored, error) {
+	revisions, err := s.revisions(ctx)
+	if err != nil || revisions == [3]uint64{} {
 		return nil, err
 	}
-	now := &listing{revisions: [3]uint64{documents, switches, channels}}
+	now := &listing{revisions: revisions}
 	if before := s.listed.Load(); before != nil && before.revisions == now.revisions {
 		return slices.Clone(before.all), nil
 	}
@@ -304,7 +308,6 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 		e.outcomes = s.outcomeLog(e.durable)
 		e.filter.outcomes = e.outcomes
 		e.filter.skipUntil.Store(d.skipUntil())
-		e.filter.paused = func(ctx context.Context) (bool, error) { return s.channelPaused(ctx, d) }
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
 		if cfg.group() {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -40,20 +41,40 @@ func (d *stored) skipUntil() int64 {
 	return max(d.state.SkipUntil.UnixMilli(), d.channelState.SkipUntil.UnixMilli())
 }
 
-// overtaken reads whether a destination or its channel has been paused or skipped since it was loaded.
-// Its engine must then send nothing more: the runner is about to replace it.
+// overtaken reads whether a destination or its channel has been edited, deleted, paused or skipped since it was
+// loaded. Its engine must then send nothing more: the runner is about to replace it.
 func (s *Service) overtaken(ctx context.Context, d *stored) (bool, error) {
-	own, err := s.loadSwitch(ctx, d)
+	r, err := s.control.Resource(ctx, catalog.Kind, d.Destination.Name)
+	if control.CodeOf(err) == control.CodeNotFound {
+		return true, nil
+	}
 	if err != nil {
 		return false, err
 	}
-	channel, err := s.loadChannelSwitch(ctx, d.Destination.Channel, d.channelCreated)
-	skipped := own.SkipUntil.After(d.state.SkipUntil) || channel.SkipUntil.After(d.channelState.SkipUntil)
-	return own.Paused || channel.Paused || skipped, err
+	current, err := s.load(ctx, r)
+	if err != nil {
+		return false, err
+	}
+	return current.Revision != d.Revision || current.channelState.Paused, nil
 }
 
-// switchCheck answers whether an attempt must wait, with one read however many switches apply. Every write of a
-// switch raises their latest revision, so an earlier "no" is still true as long as that revision is the same.
+// newSwitchCheck returns the check of a trigger's switches, and also of a campaign's documents.
+func (s *Service) newSwitchCheck(d *stored) *switchCheck {
+	check := &switchCheck{
+		latest: s.conn.Records(pause.Records).Latest,
+		read:   func(ctx context.Context) (bool, error) { return s.overtaken(ctx, d) },
+	}
+	if d.Destination.Channel != "" {
+		check.latest = func(ctx context.Context) (uint64, error) {
+			revisions, err := s.revisions(ctx)
+			return slices.Max(revisions[:]), err // they are sequences of one stream
+		}
+	}
+	return check
+}
+
+// switchCheck answers whether an attempt must wait, without reading each record that applies. Every write of one
+// raises their latest revision, so an earlier "no" is still true as long as that revision is the same.
 type switchCheck struct {
 	latest func(context.Context) (uint64, error)
 	read   func(context.Context) (bool, error)

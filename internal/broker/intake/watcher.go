@@ -3,19 +3,18 @@ package intake
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
-	"github.com/usher-audiences/usher/internal/broker/leader"
-	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 const (
@@ -26,10 +25,6 @@ const (
 	AnnounceEvery = 500 * time.Millisecond
 	// nameMax fits the names of a stream and a consumer.
 	nameMax = 512
-
-	// The record is in a bucket that backups leave out, and whose readers ignore keys that are no numbers.
-	recordStream  = "KV_" + subject.BucketPartitions
-	recordSubject = "$KV." + subject.BucketPartitions + ".intake"
 
 	requestTimeout = 2 * time.Second
 )
@@ -48,39 +43,51 @@ type Watcher struct {
 	cfg Config
 	nc  *nats.Conn
 	js  jetstream.JetStream
-	// confirmed is when the record was last found current, by the monotonic clock. Only Run uses it.
-	confirmed time.Time
 
 	mu         sync.Mutex
 	known      *record
+	confirmed  time.Time            // when known was last found current, by the monotonic clock, or zero
 	staleSince time.Time            // when State first found known stale, or zero
 	heard      map[string]time.Time // by forwarder
 }
 
-// NewWatcher returns a watcher on a node's connection. Call it before the node's first heartbeat: if there is no record
-// yet, as after an upgrade, the last heartbeat shows since when no node has run.
+// NewWatcher returns a watcher on a node's connection. Call it before the node's first heartbeat and checkpoint: if
+// there is no record yet, as after an upgrade or a restore, those show since when no node has run.
 func NewWatcher(ctx context.Context, nc *nats.Conn, cfg Config) *Watcher {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	w := &Watcher{cfg: cfg, nc: nc, known: new(record), heard: make(map[string]time.Time)}
+	w := &Watcher{cfg: cfg, nc: nc, heard: make(map[string]time.Time)}
 	w.js, _ = jetstream.New(nc) // only an option can fail
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if heartbeats, err := w.js.Stream(ctx, "KV_"+subject.BucketMembers); err == nil && heartbeats.CachedInfo().State.LastSeq > 0 {
-		w.known.Renewed = heartbeats.CachedInfo().State.LastTime
+	w.known = &record{Renewed: w.lastRun(ctx)}
+	if !w.known.Renewed.IsZero() {
+		// A node that starts next would see this one's heartbeat. The write fails if there is a record.
+		_ = store(ctx, w.js, w.known, 0)
 	}
 	return w
 }
 
-// State returns what is known of gaps, or nil if nothing has to wait. While the record is stale, a gap counts as open.
+// lastRun returns when a node last wrote, or zero. A backup has the checkpoints, but not the heartbeats.
+func (w *Watcher) lastRun(ctx context.Context) time.Time {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, bucket := range []string{subject.BucketMembers, subject.BucketCheckpoints} {
+		stream, err := w.js.Stream(ctx, "KV_"+bucket)
+		if err == nil && stream.CachedInfo().State.LastSeq > 0 {
+			return stream.CachedInfo().State.LastTime
+		}
+	}
+	return time.Time{}
+}
+
+// State returns what is known of gaps, or nil if nothing has to wait. Without a current record, a time without a node
+// may just have ended.
 func (w *Watcher) State() *State {
 	now := w.cfg.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := &State{Now: now, Past: w.known.Past}
-	s.OpenSince, _ = w.known.open()
-	if now.Sub(w.known.Renewed).Abs() > staleAfter {
+	s := w.known.state(now)
+	if w.confirmed.IsZero() || w.known.stale(now) {
 		w.staleSince = cmp.Or(w.staleSince, now)
-		s.OpenSince = w.staleSince
+		s.Resumed, s.OpenSince, s.OpenCause = w.staleSince, w.staleSince, Cause{Nodes: true}
 	}
 	if s.OpenSince.IsZero() && !s.Past.waitEnd().After(now) {
 		return nil
@@ -111,12 +118,14 @@ func (w *Watcher) Run(ctx context.Context) {
 }
 
 func (w *Watcher) hear(m *nats.Msg) {
+	name := string(m.Data)
+	if name == "" || len(name) > nameMax || strings.ContainsFunc(name, unicode.IsControl) { // reports print it
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, known := w.heard[string(m.Data)]
-	hasRoom := known || len(w.heard) < forwardersMax
-	if hasRoom && len(m.Data) > 0 && len(m.Data) <= nameMax {
-		w.heard[string(m.Data)] = w.cfg.Now()
+	if _, known := w.heard[name]; known || len(w.heard) < forwardersMax {
+		w.heard[name] = w.cfg.Now()
 	}
 }
 
@@ -134,10 +143,7 @@ func (w *Watcher) refresh(ctx context.Context) (*record, error) {
 		return nil, nil
 	}
 	next := stored.renewed(w.observe(ctx, stored))
-	data, _ := json.Marshal(next)                       // it has no value that can fail
-	ctx, cancel := context.WithTimeout(ctx, renewEvery) // the next read finds a write that took longer
-	defer cancel()
-	if _, err := w.js.Publish(ctx, recordSubject, data, jetstream.WithExpectLastSequencePerSubject(revision)); err != nil {
+	if err := store(ctx, w.js, next, revision); err != nil {
 		return nil, err
 	}
 	return next, nil
@@ -145,59 +151,42 @@ func (w *Watcher) refresh(ctx context.Context) (*record, error) {
 
 // read returns the stored record, or the known one in place of one that is missing or invalid.
 func (w *Watcher) read(ctx context.Context) (r *record, revision uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	m, err := natslink.Resend(ctx, func(ctx context.Context) (*leader.Message, error) {
-		return leader.Get(ctx, w.nc, recordStream, leader.Query{Last: recordSubject})
-	})
-	if err != nil {
-		return nil, 0, err
-	}
-	if m != nil {
-		r, revision = new(record), m.Seq
-		if json.Unmarshal(m.Data, r) == nil {
-			return r, revision, nil
-		}
-	}
+	r, revision, err = load(ctx, w.js)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.known, revision, nil
+	return cmp.Or(r, w.known), revision, err
 }
 
 func (w *Watcher) observe(ctx context.Context, stored *record) *observation {
+	began := time.Now()
 	o := &observation{refusing: w.refusing(ctx)}
-	o.now = w.cfg.Now()
+	o.now, o.checking = w.cfg.Now(), min(time.Since(began), requestTimeout)
 	if !stored.Renewed.IsZero() {
 		o.unwatched = max(o.now.Sub(stored.Renewed)-renewEvery, 0)
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if !w.confirmed.IsZero() && time.Since(w.confirmed)+staleAfter < o.unwatched { // the clock was set forward
 		o.jumped, o.unwatched = o.unwatched, 0
 	}
-	if !o.refusing {
-		o.silences = w.silences(ctx, Gap{Began: o.now.Add(-o.unwatched), Ended: o.now})
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	o.heard = maps.Clone(w.heard)
 	return o
 }
 
 // adopt makes a current record the known one, and logs what has changed.
 func (w *Watcher) adopt(current *record) {
-	w.confirmed = time.Now()
 	w.mu.Lock()
-	before := w.known
-	w.known, w.staleSince = current, time.Time{}
+	before, after := w.known.state(current.Renewed), current.state(current.Renewed)
+	w.known, w.confirmed, w.staleSince = current, time.Now(), time.Time{}
 	maps.DeleteFunc(w.heard, func(_ string, at time.Time) bool { return current.Renewed.Sub(at).Abs() > 2*silentAfter })
 	w.mu.Unlock()
 
-	_, causeBefore := before.open()
-	if _, cause := current.open(); cause != "" && cause != causeBefore {
-		w.cfg.Logger.Warn("events may be missing, so triggers hold the entries that follow a wait", "cause", cause)
+	if !after.OpenSince.IsZero() && after.OpenCause != before.OpenCause {
+		w.cfg.Logger.Warn("events may be missing, so triggers hold the entries that follow a wait", "cause", after.OpenCause.String())
 	}
-	left := current.Past.waitEnd().Sub(current.Renewed)
-	if left > 0 && !current.Past.Ended.Equal(before.Past.Ended) {
+	left := after.Past.waitEnd().Sub(after.Now)
+	if left > 0 && !after.Past.Ended.Equal(before.Past.Ended) {
 		w.cfg.Logger.Info("events could not be stored or forwarded, so triggers hold the entries that follow a wait",
-			"gap", current.Past.length().Round(time.Second).String(), "for", left.Round(time.Second).String())
+			"cause", after.Past.String(), "gap", after.Past.length().Round(time.Second).String(), "for", left.Round(time.Second).String())
 	}
 }

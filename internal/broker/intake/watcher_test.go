@@ -2,7 +2,9 @@ package intake
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -89,19 +91,58 @@ func TestUpgradeIsAGap(t *testing.T) {
 	expectPast(t, s.step(s.watcher(), 2*time.Minute), time.Minute, 3*time.Minute)
 }
 
-func TestStoredEventEndsAGap(t *testing.T) {
-	for kind, isEvent := range map[subject.Kind]bool{subject.KindEvents: true, subject.KindTick: false} {
-		t.Run(string(kind), func(t *testing.T) {
-			s := newSite(t)
-			s.step(s.watcher(), -3*time.Minute)
-			testutil.Must(t, s.publish(subject.Log(1, kind), 1))
-			got := s.step(s.watcher(), 4*time.Minute)
-			if isEvent {
-				expectPast(t, got, 2*time.Minute, 230*time.Second)
-			} else {
-				expectPast(t, got, 230*time.Second, 6*time.Minute)
-			}
-		})
+// A restore brings the checkpoints, but neither the record nor heartbeats.
+func TestRestoreIsAGapAlsoForTheSecondNode(t *testing.T) {
+	s := newSite(t)
+	testutil.Must(t, s.publish("$KV."+subject.BucketCheckpoints+".0", 1))
+	checkpointed := s.watcher().known.Renewed
+	testutil.Must(t, s.publish("$KV."+subject.BucketMembers+".first", 1))
+	second := s.watcher()
+	stored, _, err := second.read(t.Context())
+	testutil.Must(t, err)
+	if !stored.Renewed.Equal(checkpointed) {
+		t.Errorf("got the last run at %v, want the checkpoint's time %v", stored.Renewed, checkpointed)
+	}
+	expectPast(t, s.step(second, 2*time.Minute), time.Minute, 3*time.Minute)
+}
+
+func TestBackendsEventsDoNotShortenATimeWithoutANode(t *testing.T) {
+	s := newSite(t)
+	s.step(s.watcher(), -3*time.Minute)
+	testutil.Must(t, s.publish(subject.Log(1, subject.KindEvents), 1))
+	got := s.step(s.watcher(), 4*time.Minute)
+	expectPast(t, got, 230*time.Second, 6*time.Minute)
+	if !got.Resumed.Equal(got.Past.Ended) {
+		t.Errorf("got the nodes resumed at %v, want %v", got.Resumed, got.Past.Ended)
+	}
+}
+
+// The last heartbeat is recent, but the node has yet to read which gaps hold entries.
+func TestQuickRestartReleasesNothing(t *testing.T) {
+	s := newSite(t)
+	testutil.Must(t, s.publish("$KV."+subject.BucketMembers+".old", 1))
+	got := s.watcher().State()
+	if got == nil || got.Hold(s.now().Add(-time.Hour)) == nil {
+		t.Errorf("before the first read: got %+v, want an old entry held", got)
+	}
+}
+
+func TestRetireReachesEveryNode(t *testing.T) {
+	s := newSite(t)
+	w := s.watcher()
+	w.hear(&nats.Msg{Data: []byte("SHOP/a")})
+	for range 5 {
+		s.step(w, time.Second)
+	}
+	if got := Read(t.Context(), s.js, s.now()); got.OpenCause.Forwarder != "SHOP/a" {
+		t.Fatalf("got %+v, want an open gap of SHOP/a", got)
+	}
+	if err := Retire(t.Context(), s.js, "SHOP/b", s.now()); !errors.Is(err, ErrNoForwarder) || !strings.Contains(err.Error(), "SHOP/a") {
+		t.Errorf("another name: got %v, want a refusal that lists SHOP/a", err)
+	}
+	testutil.Must(t, Retire(t.Context(), s.js, "SHOP/a", s.now()))
+	if got := s.step(w, time.Second); got != nil {
+		t.Errorf("after the retirement: got %+v, want no gap", got)
 	}
 }
 
@@ -158,6 +199,7 @@ func TestAnnouncementReachesTheRecord(t *testing.T) {
 	defer cancel()
 	testutil.Eventually(t, func() error {
 		testutil.Must(t, s.nc.Publish(SubjectForwarding, make([]byte, nameMax+1)))
+		testutil.Must(t, s.nc.Publish(SubjectForwarding, []byte("two\nlines")))
 		testutil.Must(t, s.nc.Publish(SubjectForwarding, []byte("a")))
 		r, _, err := w.read(ctx)
 		if err != nil {

@@ -61,5 +61,6 @@ func (s *services) commands() []api.Query {
 		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRoute())),
 		s.forwardReportCommand(),
 		s.forwardPositionCommand(),
+		s.retireForwarderCommand(),
 	}
 }

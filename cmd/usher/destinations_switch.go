@@ -102,7 +102,7 @@ func switching(term *terminal, ofDestination, ofChannel switchFunc, effect strin
 	}
 }
 
-// destinationChanges returns the commands pause, resume, skip and discard.
+// destinationChanges returns the commands pause, resume, skip, discard and retire-forwarder.
 func destinationChanges(term *terminal) []*cobra.Command {
 	return []*cobra.Command{
 		destinationChange{
@@ -156,6 +156,7 @@ resume that channel without the entries of any of its campaigns.`,
 				return sayDiscarded(term, name, result)
 			},
 		}.command(term),
+		newRetireForwarder(term),
 	}
 }
 

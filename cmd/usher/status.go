@@ -194,12 +194,19 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		if s.NoConsumer {
 			pending, lag = "unknown", "unknown"
 		}
+		state := string(s.State)
+		if s.Hold != nil {
+			state = "holding"
+		}
 		term.print("%-*s %-7s %-9s %9v %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
-			s.Kind, s.State, pending, lag, s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
+			s.Kind, state, pending, lag, s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
 	}
 	named := make(map[string]bool)
 	for i := range all {
 		printWorkers(term, &all[i])
+		if s := &all[i]; s.Hold != nil {
+			term.print("%s: %s; %s", s.Name, s.HoldText(), destination.HoldAdvice(s.Hold))
+		}
 		if s := &all[i]; s.ChannelPaused && !named[s.Channel] {
 			named[s.Channel] = true
 			term.print("channel %s is paused, with all its campaigns; %s continues", s.Channel, destination.ResumeChannelCommand(s.Channel))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -144,6 +145,14 @@ func (s *soak) runForward() {
 	watch.Await(s.t, watch.Out, "customer5")
 	watch.Kill(s.t)
 	forward.Kill(s.t)
+	const name = "SHOP/usher-forward"
+	testutil.Must(s.t, s.conn.NATS().Publish(intake.SubjectForwarding, []byte(name))) // it may have run too briefly
+	testutil.Eventually(s.t, func() error {
+		if p := s.start("destinations retire-forwarder " + name); p.End(s.t) != 0 {
+			return fmt.Errorf("got %s, want the forwarder retired", p.Err)
+		}
+		return nil
+	})
 	testutil.Must(s.t, js.DeleteStream(s.t.Context(), "SHOP"))
 }
 

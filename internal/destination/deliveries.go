@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -50,6 +52,7 @@ type Delivery struct {
 	OpenUntil   time.Time            `json:"openUntil,omitzero" doc:"For a campaign's skipped entry that is still open: until when it is tried again."`
 	Ownerless   bool                 `json:"ownerless,omitempty" doc:"For the skip reason no_address: the entry is that of an entity without an owner."`
 	Exit        *Exit                `json:"exit,omitempty" doc:"For the skip reason left: the exit that cancelled the trigger."`
+	Hold        *intake.Hold         `json:"hold,omitempty" doc:"For a trigger's pending entry that a gap holds."`
 }
 
 // delivery returns a transition at a destination, as pending.
@@ -185,6 +188,7 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 	if err != nil {
 		return nil, err
 	}
+	gaps := sync.OnceValue(func() *intake.State { return intake.Read(ctx, s.js, s.conn.Now()) })
 	var found []Delivery
 	for _, r := range own {
 		v := d.delivery(r)
@@ -197,6 +201,8 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 			v.Outcome = OutcomeEarlier
 		case r.seq <= at.settled:
 			v.Outcome = OutcomeUnrecorded
+		case d.Destination.Mode == preset.Trigger:
+			v.Hold = holdOf(r, d.Destination.MaxAge, gaps)
 		}
 		if v.Outcome == OutcomeSkipped && v.Reason == string(SkipLeft) {
 			v.Exit = exitAfter(r, own)

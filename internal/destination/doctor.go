@@ -39,7 +39,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	for i := range all {
 		findings = append(findings, all[i].findings()...)
 	}
-	return findings
+	return append(findings, s.examineGaps(ctx, all)...)
 }
 
 // Lag returns LagSeconds in whole seconds.
@@ -109,6 +109,8 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Note, found, "its channel is paused: run "+ResumeChannelCommand(s.Channel)+"; "+s.meanwhile())
 	case s.State == StatePaused:
 		add(bus.Note, found, "run "+resume+"; "+s.meanwhile())
+	case s.Hold != nil:
+		add(holdSeverity(s.Hold), found+"; "+s.HoldText(), HoldAdvice(s.Hold))
 	case s.Lag() >= lagWarning && s.To == preset.Workers:
 		add(bus.Warning, found, "check that its workers run, and their errors; or start more of them")
 	case s.Lag() >= lagWarning || s.Problem != "":

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/broker/intake"
 )
 
@@ -49,14 +50,20 @@ func (v *gapView) observe(s *intake.State) {
 // zero if no gap concerns it.
 func (f *filter) gapWait(d *delivery) (until, recheck time.Time) {
 	r := f.gaps.latest.Load()
-	if r == nil || !d.Cause.ByTime() || d.gap.excused {
+	if r == nil || !d.followsWait() || d.gap.excused {
 		return time.Time{}, time.Time{}
 	}
-	var tooOld time.Time
-	if f.cfg.MaxAge > 0 {
-		tooOld = d.At.Add(f.cfg.MaxAge)
+	return r.WaitUntil(d.stored, d.tooOldAt(f.cfg.MaxAge), d.ExpiresAt).Add(-r.ahead), r.recheck
+}
+
+func (r *record) followsWait() bool { return r.Type == usher.Entered && r.Cause.ByTime() }
+
+// tooOldAt returns when an entry expires unsent, or zero for never.
+func (r *record) tooOldAt(maxAge time.Duration) time.Time {
+	if maxAge == 0 {
+		return time.Time{}
 	}
-	return r.WaitUntil(d.stored, tooOld, d.ExpiresAt).Add(-r.ahead), r.recheck
+	return r.At.Add(maxAge)
 }
 
 // heldUntil returns until when an entry is sure to wait, so that no node need be asked.

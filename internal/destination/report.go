@@ -48,6 +48,8 @@ const reportKey = bus.DestinationKey
 type report struct {
 	Counts
 	State State `json:"state"`
+	// Trigger is set for a webhook that is one, because only its runner knows its mode.
+	Trigger bool `json:"trigger,omitempty"`
 	// Revision is that of the engine that wrote the report.
 	Revision string `json:"revision,omitempty"`
 	// Problem is why a node could not start the engine.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
@@ -50,6 +52,8 @@ type Status struct {
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
 
+	Hold *intake.Hold `json:"hold,omitempty" doc:"Set while a gap holds the oldest pending entry of a running trigger."`
+
 	Workers *Workers `json:"workers,omitempty" doc:"A group's workers at all nodes, up to a second ago. Absent unless a node has counted them."`
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
@@ -71,6 +75,7 @@ type inspector struct {
 	listed    int                                // of those that responded
 	now       time.Time                          // by the servers' clock
 	parked    jetstream.Stream                   // nil until it is needed
+	gaps      func() *intake.State
 }
 
 func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
@@ -79,6 +84,7 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 		return nil, fmt.Errorf("open the transitions: %w", err)
 	}
 	in := &inspector{js: js, consumers: make(map[string]*jetstream.ConsumerInfo)}
+	in.gaps = sync.OnceValue(func() *intake.State { return intake.Read(ctx, js, in.now) })
 	if in.count, in.now = stream.CachedInfo().State.Consumers, stream.CachedInfo().TimeStamp; in.count == 0 {
 		return in, nil
 	}
@@ -154,25 +160,42 @@ func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.Consum
 		s.State = StateStopped
 	}
 	if s.Pending = info.NumPending + uint64(info.NumAckPending); s.Pending > 0 {
-		from := info.AckFloor.Stream
-		if info.NumAckPending == 0 {
-			from = info.Delivered.Stream
+		oldest, err := in.oldestPending(ctx, info)
+		if err != nil {
+			return err
 		}
-		for _, filter := range subjectsOf(&info.Config) {
-			oldest, err := streamReader(in.js.Conn())(ctx, query{Seq: from + 1, Next: filter})
-			if err != nil {
-				return err
-			}
-			if oldest != nil {
-				lag := min(info.TimeStamp.Sub(oldest.stored), info.TimeStamp.Sub(info.Created))
-				s.LagSeconds = max(s.LagSeconds, lag.Round(time.Millisecond).Seconds())
-			}
+		if oldest != nil {
+			lag := min(info.TimeStamp.Sub(oldest.stored), info.TimeStamp.Sub(info.Created))
+			s.LagSeconds = max(lag.Round(time.Millisecond).Seconds(), 0)
+		}
+		isTrigger := s.Mode == preset.Trigger || r.Trigger
+		isPaused := s.Paused || s.ChannelPaused
+		if oldest != nil && isTrigger && s.State == StateRunning && !isPaused {
+			s.Hold = holdOf(oldest, s.maxAge(), in.gaps)
 		}
 	}
 	if s.DeadLetters, err = in.deadLetters(ctx, info.Name); err != nil {
 		return fmt.Errorf("count the dead letters of %s: %w", s.Name, err)
 	}
 	return nil
+}
+
+// oldestPending returns a consumer's first transition that is not acknowledged, or nil.
+func (in *inspector) oldestPending(ctx context.Context, info *jetstream.ConsumerInfo) (oldest *record, err error) {
+	from := info.AckFloor.Stream
+	if info.NumAckPending == 0 {
+		from = info.Delivered.Stream
+	}
+	for _, filter := range subjectsOf(&info.Config) {
+		first, err := streamReader(in.js.Conn())(ctx, query{Seq: from + 1, Next: filter})
+		if err != nil {
+			return nil, err
+		}
+		if first != nil && (oldest == nil || first.seq < oldest.seq) {
+			oldest = first
+		}
+	}
+	return oldest, nil
 }
 
 // deadLetters counts the advisories that no redrive has acknowledged.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
 const (
@@ -277,6 +278,7 @@ func (s *subscription) report(t *term) string {
 	t.scheduler.tally.change(func(c *Counts) { c.Gaps += s.newGaps })
 	s.newGaps = 0
 	r := report{Counts: t.scheduler.tally.snapshot(), State: t.scheduler.state(), Revision: s.cfg.Revision}
+	r.Trigger = !s.cfg.stored() && s.cfg.Destination.Mode == preset.Trigger
 	if t.paused {
 		r.State = StatePaused
 	}

@@ -13,6 +13,9 @@ func (f *facts) outcome(d *destination.Delivery) verdict {
 	case destination.OutcomeDelivered:
 		return verdict{code: Sent, text: say("Sent at {}", d.SettledAt)}
 	case destination.OutcomePending:
+		if d.Hold != nil && f.State == destination.StateRunning {
+			return held(d)
+		}
 		return verdict{code: Pending, text: say("Due since {}, {}", d.At, delay(f.State))}
 	case destination.OutcomeFailed:
 		if strings.Contains(d.Reason, "the destination responded 4") {
@@ -25,6 +28,16 @@ func (f *facts) outcome(d *destination.Delivery) verdict {
 		return f.skipped(d)
 	}
 	return verdict{code: Unknown, text: say("Entered at {}, but whether a message was sent is not recorded", d.At)}
+}
+
+// held describes a message that waits for the events of a gap.
+func held(d *destination.Delivery) verdict {
+	until := say("{}", d.Hold.Until)
+	if d.Hold.Open {
+		until = say("{} at the latest", until)
+	}
+	text := say("Due since {}, but held until {}: {}, so an event that cancels it may still arrive", d.At, until, d.Hold.Reason)
+	return verdict{code: Pending, text: text, detail: destination.HoldAdvice(d.Hold)}
 }
 
 // delay says what a pending message waits for.

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { inspector } from './accessible'
-import { Node } from './node'
+import { Node, publish } from './node'
 import * as build from './steps/builder'
 import { button, confirm, field, link, openDeliveryLog, openView } from './steps/operate'
 
@@ -273,4 +273,28 @@ test('an administrator pauses a channel, and resumes it with or without what wai
   await expect(state(page)).toHaveText(['Blocked', 'Blocked', 'Paused'])
   await expect(button(page, 'Try again')).toBeVisible()
   await inspect('page-blocked')
+})
+
+test('a campaign says that a stopped forwarder holds it, until that is retired', async ({ page }) => {
+  await using site = await startSite()
+  const { node } = site
+  const forwarder = 'ORDERS/usher-forward'
+  node.apply([rule('late', 'hold_for: 1s\n'), message('late', 'Late')].join('\n---\n'))
+  await publish(node.nats, 'usher.import.forwarding', forwarder)
+  await signIn(page, node, 'editor')
+  await expect.poll(() => node.run('doctor')).toContain(`the forwarder ${forwarder} has stopped`)
+
+  site.enter('late', 'ann')
+  await page.goto(node.console + '#/destinations/late')
+  await expect(state(page)).toHaveText('Holding')
+  await expect(page.getByTestId('meaning')).toContainText(
+    /until .*\d at the latest, because the forwarder ORDERS\/usher-forward has stopped.*retire-forwarder/,
+  )
+  expect(node.run('why', 'ann')).toMatch(/but held until .* at the latest: the forwarder/)
+  await site.receives()
+
+  node.run('destinations', 'retire-forwarder', forwarder)
+  await site.receives('Late ann')
+  await expect(state(page)).toHaveText('Running')
+  expect(node.run('audit')).toMatch(/forwarders\.retire/)
 })

@@ -35,7 +35,7 @@
   const total = $derived(live.all - (live.rows?.length ?? 0) + rows.length)
   const destinations = new Polled(5000, listDestinations)
   const campaigns = $derived(messagesByAudience(destinations.value))
-  const halted = $derived([...campaigns.values()].filter((messages) => stateOf(messages).meaning).length)
+  const halted = $derived([...campaigns.values()].map(stateOf).filter((state) => state.meaning && !state.holding).length)
   const statusOf = (r: Row): Row['status'] => (campaigns.has(r.key) && stateOf(campaigns.get(r.key)!).paused ? 'paused' : r.is.status)
   const tabs = $derived(
     (['all', 'active', 'shadow', 'paused'] as const)

@@ -4,7 +4,7 @@ import { SvelteSet } from 'svelte/reactivity'
 import { states, type Status } from '../destinations/words'
 import { live } from '../live.svelte'
 import { listAll } from '../rest'
-import { span } from '../words'
+import { span, when } from '../words'
 
 export interface State {
   label: string
@@ -12,6 +12,8 @@ export interface State {
   /** What happens to the people who become due. It is absent while the campaign runs. */
   meaning?: string
   paused?: boolean
+  /** It runs, but a gap delays some of its messages. */
+  holding?: boolean
 }
 
 /** The audiences that were campaigns when the destinations were last listed. */
@@ -53,6 +55,19 @@ const troubles: Partial<Record<Status['state'], string>> = {
   blocked: 'The other tool refuses the channel’s credentials or address, which an administrator must correct.',
 }
 
+/** Says what holds a running trigger's entries after a gap, and until when. */
+function stateOfHold({ reason, until, open, forwarder }: NonNullable<Status['hold']>): State {
+  const end = `${when(Date.parse(until))}${open ? ' at the latest' : ''}`
+  const sentences = [
+    `Messages that follow a wait are held, the oldest until ${end}, because ${reason}.`,
+    'Events that cancel them may still arrive.',
+  ]
+  if (forwarder) {
+    sentences.push('If it is no longer needed, an administrator can run “usher destinations retire-forwarder”.')
+  }
+  return { label: 'Holding', tone: 'slow', meaning: sentences.join(' '), holding: true }
+}
+
 function stateOfMessage(message: Status): State {
   const waiting = `People who become due meanwhile wait up to ${longestWait([message])} for their message, and are then skipped.`
   const channel = `An administrator has paused the channel ${message.channel}.`
@@ -71,6 +86,7 @@ function stateOfMessage(message: Status): State {
   if (message.channelPaused) return { ...paused, label: 'Paused with its channel', meaning: `${channel} ${waiting}` }
   if (rule === 'shadow') return { label: 'Shadow', tone: 'shadow', meaning: 'In shadow mode, nobody gets the message.' }
   if (message.starting || (message.state === 'running' && awaitsRule(message))) return { label: 'Starting', tone: '' }
+  if (message.hold) return stateOfHold(message.hold)
   if (message.state === 'running') return states.running
   const state = states[message.state]
   return { ...state, meaning: `${troubles[message.state] ?? state.meaning} ${waiting}` }
@@ -96,6 +112,7 @@ const groupLagMax = 5
 /** Returns a destination's state. A group's `running` says that a node serves it, and not that a worker runs. */
 export function stateOfDestination(status: Status): State {
   if (status.channel) return stateOf([status])
+  if (status.hold) return stateOfHold(status.hold)
   if (status.to !== 'workers' || status.state !== 'running') return states[status.state]
   if (status.workers && status.workers.waiting + status.workers.busy === 0) {
     return { label: 'No workers', tone: 'slow', meaning: 'Transitions are kept until a worker asks for them.' }

@@ -1,0 +1,16 @@
+package node
+
+import (
+	"context"
+
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// retireForwarderCommand changes the record of gaps, which an operator may only read.
+func (s *services) retireForwarderCommand() api.Query {
+	spec := api.Spec{Subject: destination.SubjectRetireForwarder, Summary: "End the holds of a forwarder that is no longer needed"}
+	return api.NewQuery(spec, func(ctx context.Context, c *destination.Command) (*struct{}, error) {
+		return &struct{}{}, destinationError(s.node.destinations.RetireForwarderAs(ctx, c.Actor(), c.Name))
+	})
+}

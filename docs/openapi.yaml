@@ -1717,6 +1717,9 @@ components:
         exit:
           $ref: "#/components/schemas/DestinationExit"
           description: "For the skip reason left: the exit that cancelled the trigger."
+        hold:
+          $ref: "#/components/schemas/IntakeHold"
+          description: For a trigger's pending entry that a gap holds.
         key:
           type: string
         openUntil:
@@ -1939,6 +1942,9 @@ components:
           format: int64
           minimum: 0
           type: integer
+        hold:
+          $ref: "#/components/schemas/IntakeHold"
+          description: Set while a gap holds the oldest pending entry of a running trigger.
         kind:
           description: The nodes run a stored destination, and usher webhooks runs a webhook.
           enum:
@@ -2742,6 +2748,25 @@ components:
       required:
         - revision
         - conditions
+      type: object
+    IntakeHold:
+      additionalProperties: false
+      properties:
+        forwarder:
+          description: The silent forwarder, as STREAM/CONSUMER. Retiring it ends its hold.
+          type: string
+        open:
+          description: The gap has not ended, and until is the latest end of the hold.
+          type: boolean
+        reason:
+          description: For people. Do not match it.
+          type: string
+        until:
+          format: date-time
+          type: string
+      required:
+        - reason
+        - until
       type: object
     JournalCatalog:
       additionalProperties: false

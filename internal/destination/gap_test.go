@@ -42,7 +42,7 @@ func newGapRig(t *testing.T, cfg preset.Config) *gapRig {
 
 func (g *gapRig) endGap(length time.Duration) {
 	now := time.Now().Add(g.ahead)
-	g.state.Store(&intake.State{Past: intake.Gap{Began: now.Add(-length), Ended: now}})
+	g.state.Store(&intake.State{Resumed: now, Past: intake.Gap{Began: now.Add(-length), Ended: now}})
 }
 
 func (g *gapRig) endWait(keys ...string) {

@@ -2488,6 +2488,8 @@ export interface components {
             destination: string;
             /** @description For the skip reason left: the exit that cancelled the trigger. */
             exit?: components["schemas"]["DestinationExit"];
+            /** @description For a trigger's pending entry that a gap holds. */
+            hold?: components["schemas"]["IntakeHold"];
             key: string;
             /**
              * Format: date-time
@@ -2635,6 +2637,8 @@ export interface components {
              * @description Times that a user's transitions were dropped before the destination read them.
              */
             gaps: number;
+            /** @description Set while a gap holds the oldest pending entry of a running trigger. */
+            hold?: components["schemas"]["IntakeHold"];
             /**
              * @description The nodes run a stored destination, and usher webhooks runs a webhook.
              * @enum {string}
@@ -3113,6 +3117,16 @@ export interface components {
             conditions: components["schemas"]["HistoryCondition"][];
             /** Format: int64 */
             revision: number;
+        };
+        IntakeHold: {
+            /** @description The silent forwarder, as STREAM/CONSUMER. Retiring it ends its hold. */
+            forwarder?: string;
+            /** @description The gap has not ended, and until is the latest end of the hold. */
+            open?: boolean;
+            /** @description For people. Do not match it. */
+            reason: string;
+            /** Format: date-time */
+            until: string;
         };
         JournalCatalog: {
             /** @description only part of the events were read: counts are estimates, and rare names may be missing */
@@ -4325,7 +4339,7 @@ export interface components {
             error?: string;
             /**
              * Format: int64
-             * @description Updates that fire no trigger: those of a first run, a new column or a resend.
+             * @description Updates that fire no trigger: those of a first run, a new column, an edit or a resend.
              */
             imported?: number;
             /** @enum {string} */

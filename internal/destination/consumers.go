@@ -29,6 +29,8 @@ type Consumer struct {
 	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Stuck       bool    `json:"stuck,omitempty" doc:"It gets the same transitions again and again, and no others."`
+
+	info *jetstream.ConsumerInfo
 }
 
 // Lag returns LagSeconds in whole seconds.
@@ -49,6 +51,7 @@ func Consumers(ctx context.Context, nc *nats.Conn) ([]Consumer, error) {
 		}
 		all[i] = Consumer{
 			Name: s.Name, Pending: s.Pending, LagSeconds: s.LagSeconds, DeadLetters: s.DeadLetters, Stuck: stuck(info),
+			info: info,
 		}
 	}
 	slices.SortFunc(all, func(a, b Consumer) int { return strings.Compare(a.Name, b.Name) })
@@ -77,6 +80,7 @@ func ExamineConsumers(ctx context.Context, nc *nats.Conn) (findings []bus.Findin
 	}
 	for i := range all {
 		findings = append(findings, all[i].findings()...)
+		findings = append(findings, clientMemberFindings(all[i].info)...)
 	}
 	return findings
 }

@@ -123,6 +123,7 @@ func (s *Status) findings() []bus.Finding {
 			"to send them late, raise max_age before delivery resumes")
 	}
 	findings = append(findings, s.badAddressFindings()...)
+	findings = append(findings, s.memberFindings()...)
 	if s.DeadLetters > 0 {
 		add(bus.Warning, fmt.Sprintf("dead letters: %d", s.DeadLetters), "fix the cause, then run "+redrive+"; or drop them with "+discard)
 	}

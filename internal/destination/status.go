@@ -59,6 +59,8 @@ type Status struct {
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
 
 	rulePaused bool // it is a campaign whose audience is paused
+
+	mayLackMembers bool // see [mayLackMembers]
 }
 
 // States returns every state.
@@ -156,6 +158,7 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.ConsumerInfo) (err error) {
 	r := readReport(&info.Config)
 	s.Counts, s.State = r.Counts, r.State
+	s.mayLackMembers = mayLackMembers(info)
 	if catalog.Unattended(info) {
 		s.State = StateStopped
 	}

@@ -12,6 +12,9 @@
 // handed one of them out was killed or cut off at that time. A failed handler also excuses a repeat.
 // A killed server cuts off the clients that were connected to it.
 //
+// Meanwhile a mirror with from: members fills a slow list with 2,000 members, some of whom leave. The list must end
+// equal to its audience, and must never hear of those who had left before.
+//
 //	make pipeline FIRST=7 SEEDS=1
 //
 // A failure prints the operations and the ledger's offending rows, and keeps every process's log.

@@ -60,6 +60,7 @@ type installation struct {
 	servers                    *servers.Cluster
 	nodes, forwarders, workers []*process
 	producer                   *producer
+	list                       *list
 	forwarding                 forwarding
 	// usherJS and shopJS reach the streams of Usher's account and of the team's, bypassing the links.
 	usherJS, shopJS jetstream.JetStream
@@ -88,6 +89,8 @@ func install(t *testing.T, seed uint64) *installation {
 	t.Cleanup(in.producer.writing.Wait)
 	in.forwarding = forwarding{key: "token.3", filtered: seed%2 == 0, regions: 1}
 
+	in.list = in.newList()
+
 	page := in.writeFile("worker.py", pythonWorker(t))
 	in.nodes = []*process{in.newNode("node1"), in.newNode("node2")}
 	in.forwarders = []*process{in.newForwarder("forwarder1"), in.newForwarder("forwarder2")}
@@ -99,7 +102,7 @@ func install(t *testing.T, seed uint64) *installation {
 
 	in.nodes[0].start()
 	in.createStream()
-	in.apply(audience + "---\n" + groupDefinition(ackWait))
+	in.apply(audience + "---\n" + listAudience + "---\n" + groupDefinition(ackWait))
 	others := in.processes()[1:]
 	for _, p := range others {
 		p.launch()
@@ -159,7 +162,7 @@ func (in *installation) groupConsumer(ctx context.Context) (*jetstream.ConsumerI
 	names := transitions.ConsumerNames(ctx)
 	var name string
 	for candidate := range names.Name() {
-		if strings.HasPrefix(candidate, bus.StoredDestinationPrefix) {
+		if strings.HasPrefix(candidate, bus.StoredDestinationPrefix+group) {
 			name = candidate
 		}
 	}

@@ -59,11 +59,13 @@ func runSeed(t *testing.T, seed uint64) {
 	plan := drawPlan(t, seed)
 	in := install(t, seed)
 	in.awaitWorking()
+	in.startMirror()
 	stopLoad := in.producer.start(rand.New(rand.NewPCG(seed, 1)))
 	defer stopLoad()
 	var done []string
 	for _, name := range plan {
 		in.pause(between(in.random, time.Second, 2*time.Second))
+		in.changeMembers()
 		in.say("== %s", name)
 		began := time.Now()
 		operations()[name](in)
@@ -72,6 +74,7 @@ func runSeed(t *testing.T, seed uint64) {
 	}
 	stopLoad()
 	in.drain()
+	in.judgeList()
 
 	l := in.ledger.read()
 	findings := judge(l)

@@ -141,7 +141,8 @@ func (p *process) log() string {
 
 func (in *installation) newNode(name string) *process {
 	return in.newProcess(name, "usher is ready", func(p *process) *exec.Cmd {
-		return in.usher(p.link.URL(), "usher", "serve", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions))
+		return in.usher(p.link.URL(), "usher", "serve", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions),
+			"--destination-allow-private", in.list.Listener.Addr().String())
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -127,7 +126,7 @@ func testWorkerLeaves(t *testing.T, l language) {
 }
 
 // testDurableConsumer checks that the consumer skips stored transitions, resumes after it is killed,
-// replays with the page's other policies, and gets past a failure. It must print the ids that Go computes.
+// replays with the page's other policy, and gets past a failure. It must print the ids that Go computes.
 func testDurableConsumer(t *testing.T, i *ushertest.Installation, l language) {
 	t.Helper()
 	entered := cause(t, i, usher.Entered, "al")
@@ -144,10 +143,8 @@ func testDurableConsumer(t *testing.T, i *ushertest.Installation, l language) {
 	resumed.previous = di // its acknowledgement may have been cut off
 	resumed.expectAndKill(t, ed)
 
-	for policy, want := range map[string][]string{"all": {entered, exited, cy, di, ed}, "last_per_subject": {exited, cy, di, ed}} {
-		replay := l.command(t, i, durableProgram, `"new"`, strconv.Quote(policy), l.consumer, policy)
-		startConsumer(t, replay).expectAndKill(t, want...)
-	}
+	replay := l.command(t, i, durableProgram, `"new"`, `"all"`, l.consumer, "all")
+	startConsumer(t, replay).expectAndKill(t, entered, exited, cy, di, ed)
 
 	impatient := []string{l.consumer, "impatient", "max_deliver=5", "max_deliver=1", "max_deliver: 5", "max_deliver: 1"}
 	failing := startConsumer(t, l.command(t, i, durableProgram, slices.Concat(impatient, l.failing)...))

@@ -18,6 +18,8 @@ const (
 	wholeValueMax = 1 << 10
 	// keptItemsMax is how many items of a longer list are kept. No more addresses get an opt-out.
 	keptItemsMax = 16
+	// unsetEvaluation is the first evaluation version in which such an update also keeps the values that end a grant.
+	unsetEvaluation = 22
 )
 
 // Oversize marks a trait update that stands for a message which exceeds a size limit.
@@ -93,16 +95,20 @@ func (in *Input) AsOversized(why *membership.Rejection) *TraitUpdate {
 	}
 }
 
-// Withdrawals returns what counts of an update with an [Oversize]: its withdrawals and its addresses. It returns nil
-// if the update withdraws no declared consent.
+// Withdrawals returns what counts of an update with an [Oversize]: its withdrawals and its addresses. Any other trusted
+// value of a consent that is no grant, such as null, counts too. It returns nil if the update has neither.
 func (rs *RuleSet) Withdrawals(u *TraitUpdate) *TraitUpdate {
 	kept := make(map[string]any)
+	trusted := !u.Public || u.Oversize.verified
 	for _, c := range rs.consents {
-		if declared, withdraws := c.Withdrawal(u.Traits[c.Name]); withdraws {
-			kept[c.Name] = u.Traits[c.Name]
-			if plainSize(kept[c.Name]) > wholeValueMax {
-				kept[c.Name] = declared
-			}
+		value, sent := u.Traits[c.Name]
+		declared, withdraws := c.Withdrawal(value)
+		endsGrant := sent && trusted && !c.Grants(value) && rs.evaluation >= unsetEvaluation
+		small := plainSize(value) <= wholeValueMax
+		if small && (withdraws || endsGrant) {
+			kept[c.Name] = value
+		} else if withdraws {
+			kept[c.Name] = declared
 		}
 	}
 	if len(kept) == 0 || rs.ScopeOf(u.Key) != "" {

@@ -189,3 +189,33 @@ func TestLargeMessagesFromBeforeEvaluation21AreRejectedWhole(t *testing.T) {
 	}
 	r.wantTrait("news", "<nil>")
 }
+
+func TestALargeMessageThatUnsetsAConsentCountsAsASmallOne(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ origin, value, want string }{
+		{"server", "null", "<nil>"},
+		{"server", `"pending"`, "pending"},
+		{"public", "null", "true"},
+	} {
+		for _, kind := range []rules.InputKind{rules.EventInput, rules.TraitsInput} {
+			for _, kb := range []int{0, 20, 40} { // small, too large for the user, and too large as a message
+				t.Run(fmt.Sprint(c.origin, c.value, kind, kb), func(t *testing.T) {
+					t.Parallel()
+					r := newAddressRun(t)
+					r.send(`"type":"identify","userId":"ann","traits":{"news":true,` + padding("orders", 20) + "}")
+					const format = `"type":"identify","userId":"ann","origin":%q,"traits":{"news":%s,%s}`
+					r.sendAnySize(kind, fmt.Sprintf(format, c.origin, c.value, padding("returns", kb)))
+					r.wantTrait("news", c.want)
+				})
+			}
+		}
+	}
+}
+
+func TestALargeMessageWithoutTheConsentLeavesIt(t *testing.T) {
+	t.Parallel()
+	r := newAddressRun(t)
+	r.send(`"type":"identify","userId":"ann","traits":{"news":true}`)
+	r.sendAnySize(rules.EventInput, `"type":"identify","userId":"ann","traits":{`+padding("orders", 40)+"}")
+	r.wantTrait("news", "true")
+}

@@ -26,6 +26,11 @@ func (b *body) oversized() *body {
 	return update
 }
 
+// endsGrant reports whether an entry that sets the trait withdraws the consent, or may replace a grant by another value.
+func (d *declaration) endsGrant(e *entry) bool {
+	return d.withdraws(e) || (e.trusted() && !d.grants(e))
+}
+
 // keepWithdrawals removes the other traits from an update that is too large, or rejects it if it withdraws nothing.
 func (tl *timeline) keepWithdrawals(b *body, seq uint64) error {
 	active := tl.ruleSets[len(tl.ruleSets)-1]
@@ -34,7 +39,7 @@ func (tl *timeline) keepWithdrawals(b *body, seq uint64) error {
 		holdsAddress := slices.ContainsFunc(tl.cfg.Channels[active.revision], func(c Channel) bool {
 			return strings.HasPrefix(c.Address+".", name+".")
 		})
-		if d := active.consents.of(name); d != nil && d.withdraws(&entry{body: b}) {
+		if d := active.consents.of(name); d != nil && d.endsGrant(&entry{body: b}) {
 			kept[name], withdraws = value, true
 		} else if holdsAddress {
 			kept[name] = value

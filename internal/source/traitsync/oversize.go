@@ -36,6 +36,12 @@ func (d *differ) withdrawals(p *userRows, before *ledgerEntry, fault error) (one
 	if err != nil || d.Entity != "" || !isTooLarge(fault) {
 		return one, false
 	}
+	for _, name := range d.names {
+		listed := slices.ContainsFunc(cells, func(c cell) bool { return c.name == name })
+		if !listed && !slices.Contains(d.listNames(), name) {
+			cells = append(cells, cell{name: name})
+		}
+	}
 	one = change{key: string(p.key), bad: true, pending: was, settled: ledgerEntry{hash: hashInDoubt, cells: was}}
 	var send []cell
 	known := cellDigests{cellsFormat} // the last value that was sent of each cell, in either way
@@ -45,8 +51,11 @@ func (d *differ) withdrawals(p *userRows, before *ledgerEntry, fault error) (one
 		if last == neverSet {
 			last = was.of(c.name)
 		}
-		size := len(c.name) + len(c.value) + len(`"":,`)
-		if c.value == nil || len(c.value) > offeredValueMax || c.digest == last || size > room {
+		if c.value == nil && last != neverSet { // an unset consent may end a grant
+			c.digest = cleared
+		}
+		size := len(c.name) + len(c.value) + len(`"":null,`)
+		if len(c.value) > offeredValueMax || c.digest == last || size > room {
 			continue
 		}
 		room -= size

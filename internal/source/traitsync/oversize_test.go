@@ -59,3 +59,20 @@ func TestWithdrawalIsSentEvenIfNoRowIsUsable(t *testing.T) {
 		t.Errorf("got the updates %q, want one withdrawal", l.tooLarge)
 	}
 }
+
+func TestARowThatIsTooLargeSendsAnEmptiedCellOnce(t *testing.T) {
+	t.Parallel()
+	for _, emptied := range []string{`"news":null,`, ""} {
+		s, l := newShop(t.TempDir()), newLog()
+		const other = "\n" + `{"id":"bo","news":true}`
+		s.write(t, `{"id":"ann","news":true,"phone":null,"notes":"x"}`+other, "")
+		s.run(t, l, Options{})
+		s.write(t, fmt.Sprintf(`{"id":"ann",%s"phone":null,"notes":%q}`, emptied, strings.Repeat("x", usher.MessageMax))+other, "")
+		s.run(t, l, Options{})
+		s.run(t, l, Options{})
+		const want = `"tooLarge":true,"traits":{"news":null}}`
+		if len(l.tooLarge) != 1 || !strings.HasSuffix(l.tooLarge[0], want) {
+			t.Errorf("with %q: got the updates %q, want one with %s", emptied, l.tooLarge, want)
+		}
+	}
+}

@@ -68,8 +68,6 @@ func (e *Evaluator) settleValues() {
 		e.isTouched[c] = false
 		if i, ok := st.search(c); ok && st.retainsNothing(i) {
 			st.records = slices.Delete(st.records, i, i+1)
-		} else if ok {
-			e.noteLosses(i)
 		}
 	}
 	e.touched = conds

@@ -107,6 +107,8 @@ type stateFormat struct {
 	sumsLifetime bool
 	// hasSlices is set if occurrences beyond the limit are folded into slices: see state_slices.go.
 	hasSlices bool
+	// roomForImports is set if, besides, imported occurrences do not count against that limit.
+	roomForImports bool
 	// foldsBySession is set if the sessions can decide which occurrences are retained, so that the
 	// state depends on events that the condition does not select.
 	foldsBySession bool
@@ -361,7 +363,6 @@ func (e *Evaluator) decideCondition(c condIndex) (flipped bool) {
 	rec := &st.records[i]
 	flipped = rec.holds != holds
 	rec.holds, rec.next = holds, next
-	e.noteLosses(i)
 	if holds == cond.emptyResult && next == membership.Never && st.retainsNothing(i) {
 		st.records = slices.Delete(st.records, i, i+1)
 	}

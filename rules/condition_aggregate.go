@@ -29,11 +29,13 @@ type aggregateLeaf struct {
 	compare  comparison
 	window
 	total     bool // over a lifetime, without a since
-	sliced    bool // see compiler.hasSlices
+	sliced    bool // see compiler.draftSlices
 	keep      int
 	foldAbove int   // foldFrom; less in tests
 	exact     bool  // dropping occurrences beyond keep cannot change the result
 	sides     sides // bounds of the comparison, for sum and avg
+
+	roomForImports bool // it is sliced, and keep applies only to logged occurrences
 }
 
 // foldFrom is the number of occurrences above which a lifetime sum folds the oldest into its total.
@@ -54,7 +56,7 @@ func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf {
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
 	l := newAggregateLeaf(cond, compare)
-	l.sliced = c.hasSlices(cond)
+	c.draftSlices(l, cond)
 	if l.storesValue() {
 		d.width = 1
 	}
@@ -246,7 +248,7 @@ func (l *aggregateLeaf) sum(e *Evaluator, c condIndex, live *liveOccurrences) de
 	if !known || int(st.records[i].n) <= e.unindexedMax {
 		return decimal{}.plusAll(live.bits, 1)
 	}
-	s := e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
+	s := e.runningSum(i)
 	first := sinceOffset(st.referencesOf(i))
 	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
 	was, is := st.before(refs, s.from), st.before(refs, from)
@@ -437,6 +439,7 @@ func (s *State) addSum(rec sumRecord) {
 
 func (l *aggregateLeaf) format() stateFormat {
 	f := stateFormat{hasBits: true, keepsTotal: l.total && l.folds(), sumsLifetime: l.total && l.summed(), hasSlices: l.sliced}
+	f.roomForImports = l.roomForImports
 	if f.keepsTotal {
 		f.variant = "total"
 	} else if l.kind == audience.Distinct {
@@ -477,7 +480,7 @@ type aggregateValue struct {
 func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
 	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
 	l := &aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true}
-	l.sliced = c.hasSlices(sum)
+	c.draftSlices(l.aggregateLeaf, sum)
 	d.setStateful(l)
 	d.value.numeric = true
 	d.setEvents("total count", &of.Match, of.Since)

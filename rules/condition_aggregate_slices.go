@@ -2,7 +2,6 @@ package rules
 
 import (
 	"math"
-	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -11,40 +10,87 @@ import (
 // foldedShare is the part of its limit that a condition folds at once. Each fold copies the slices.
 const foldedShare = 8
 
-// hasSlices reports whether an aggregate without per folds its oldest occurrences into slices: see state_slices.go.
-func (c *compiler) hasSlices(of *audience.Aggregate) bool {
+// draftSlices decides whether an aggregate without per folds its oldest occurrences into slices: see state_slices.go.
+func (c *compiler) draftSlices(l *aggregateLeaf, of *audience.Aggregate) {
 	summed := of.Kind == audience.Sum || of.Kind == audience.Avg
 	long := of.Within.This != "" || of.Within.Last >= dayMillis
-	return summed && long && of.Since == nil && !of.Within.Session && c.rs.evaluation >= sliceEvaluation
+	l.sliced = summed && long && of.Since == nil && !of.Within.Session && c.rs.evaluation >= sliceEvaluation
+	l.roomForImports = l.sliced && c.rs.evaluation >= importRoomEvaluation
 }
 
-// foldSlices brings the i-th record below its limit. It folds the oldest logged occurrences. Imported ones are dropped,
-// oldest first, as far as they leave no room for a fold.
+// foldSlices brings the logged occurrences of the i-th record below their limit, by folding the oldest. Beyond the
+// room for all occurrences it drops the oldest, but no more than it must, so that an event never lowers a count.
 func (l *aggregateLeaf) foldSlices(e *Evaluator, c condIndex, i int) {
 	st := e.state
-	list, refs, bits := st.slicesOf(c), st.referencesOf(i), st.bitsOf(c)
-	if st.records[i].truncated {
-		list = list.withLoss(st.moments[refs[0].moment()].at)
-		st.records[i].truncated = false
-	}
+	st.truncatedToLoss(i)
 	batch := max(1, l.keep/foldedShare)
-	surplus := len(refs) - l.keep - 1 + batch
-	read, folded := make([]occurrence, 0, surplus), 0
-	for len(read) < len(refs) && folded < surplus {
-		o := occurrence{moment: st.moments[refs[len(read)].moment()], bits: bits[len(read)]}
-		if read = append(read, o); !o.imported() {
-			folded++
+	unfolded := l.keep + 1 - batch
+	if l.roomForImports {
+		e.drop(i, 0, st.before(st.referencesOf(i), l.floor(e)))
+		if logged := int(st.records[i].n) - e.runningSum(i).imported; logged > l.keep {
+			e.fold(i, l.wholeSlicesFrom(e, i), logged-unfolded, occurrence.logged)
+		}
+		e.dropBeyond(i, l.keep*importRoom)
+	} else {
+		e.fold(i, 0, int(st.records[i].n)-unfolded, occurrence.logged)
+		e.dropBeyond(i, l.keep-batch/2)
+	}
+	st.setSlices(c, st.slicesOf(c).since(l.floor(e)))
+}
+
+// foldBefore folds a condition's occurrences before an instant, also the imported ones, if it is beyond its limit.
+func (l *aggregateLeaf) foldBefore(e *Evaluator, c condIndex, until int64) {
+	i, ok := e.state.search(c)
+	if !ok || int(e.state.records[i].n) <= l.keep {
+		return
+	}
+	from := l.wholeSlicesFrom(e, i)
+	if n := e.state.before(e.state.referencesOf(i), until) - from; n > 0 {
+		e.state.truncatedToLoss(i)
+		e.fold(i, from, n, func(occurrence) bool { return true })
+		e.touch(c)
+	}
+}
+
+// wholeSlicesFrom returns the index of the i-th record's first occurrence whose slice would be in the window. Folding
+// an earlier one would lower the result.
+func (l *aggregateLeaf) wholeSlicesFrom(e *Evaluator, i int) int {
+	return e.state.before(e.state.referencesOf(i), sliceStart(l.floor(e)+sliceMillis-1))
+}
+
+// fold moves the first n of the i-th record's selected occurrences, from an index on, to its slices.
+func (e *Evaluator) fold(i, from, n int, selected func(occurrence) bool) {
+	st := e.state
+	c := st.records[i].cond
+	refs, bits := st.referencesOf(i), st.bitsOf(c)
+	var folded []occurrence
+	end := from
+	for ; end < len(refs) && len(folded) < n; end++ {
+		if o := (occurrence{moment: st.moments[refs[end].moment()], bits: bits[end]}); selected(o) {
+			folded = append(folded, o)
 		}
 	}
-	if folded > 0 {
-		e.dropWhere(i, read, func(o occurrence) bool { return !o.imported() })
-		list = list.plus(foldedList(slices.DeleteFunc(read, occurrence.imported)))
-	}
-	if gone := int(st.records[i].n) - (l.keep - batch/2); gone > 0 {
-		list = list.withLoss(st.moments[st.referencesOf(i)[gone-1].moment()].at)
+	e.dropWhere(i, from, end, selected)
+	st.setSlices(c, st.slicesOf(c).plus(foldedList(folded)))
+}
+
+// dropBeyond drops all but the newest n occurrences of the i-th record, and notes the loss in its slices.
+func (e *Evaluator) dropBeyond(i, n int) {
+	st := e.state
+	c, refs := st.records[i].cond, st.referencesOf(i)
+	if gone := len(refs) - n; gone > 0 {
+		st.setSlices(c, st.slicesOf(c).withLoss(st.moments[refs[gone-1].moment()].at))
 		e.drop(i, 0, gone)
 	}
-	st.setSlices(c, list.since(l.floor(e)))
+}
+
+// truncatedToLoss moves the mark of an earlier loss from the i-th record, which has occurrences, to its slices.
+func (s *State) truncatedToLoss(i int) {
+	if rec := &s.records[i]; rec.truncated {
+		oldest := s.moments[s.referencesOf(i)[0].moment()].at
+		s.setSlices(rec.cond, s.slicesOf(rec.cond).withLoss(oldest))
+		rec.truncated = false
+	}
 }
 
 // slicedChange evaluates a sum or an average that has slices in its window.

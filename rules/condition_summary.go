@@ -1,6 +1,10 @@
 package rules
 
-import "math"
+import (
+	"math"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // fewOccurrences is how many occurrences a condition may read for each event. One that
 // has more, or large values, keeps a summary.
@@ -99,17 +103,28 @@ func (e *Evaluator) findDistinct(i int, hash uint64) int {
 // runningSum is the summary of sum and avg: the exact sum of the occurrences from an
 // instant on.
 type runningSum struct {
-	from  int64
-	total decimal
+	from     int64
+	total    decimal
+	imported int // how many occurrences are imported, also before from
+}
+
+func (e *Evaluator) runningSum(i int) *runningSum {
+	return e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
 }
 
 func (s *runningSum) added(_ *Evaluator, o occurrence, _ []any) {
+	if o.imported() {
+		s.imported++
+	}
 	if !o.since && o.at >= s.from {
 		s.total = s.total.plus(decimalOf(math.Float64frombits(o.bits)))
 	}
 }
 
 func (s *runningSum) removed(o occurrence, _ []any) {
+	if o.imported() {
+		s.imported--
+	}
 	if !o.since && o.at >= s.from {
 		s.total = s.total.plus(decimalOf(-math.Float64frombits(o.bits)))
 	}

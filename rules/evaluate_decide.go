@@ -67,6 +67,7 @@ type Change struct {
 func (e *Evaluator) finish() []Change {
 	e.emitDeletedExits(func(membership.AudienceKey) bool { return true })
 	e.trackWaits()
+	e.noteLosses()
 	e.replaced, e.sessionEnded = nil, false
 	e.beforeCut = e.beforeCut[:0]
 	return e.changes

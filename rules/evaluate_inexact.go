@@ -27,21 +27,25 @@ func (r *inexactResults) note(c condIndex) {
 	}
 }
 
-// noteLosses notes the i-th record's condition if its window lacks events that were dropped at a limit.
-func (e *Evaluator) noteLosses(i int) {
+// noteLosses notes the conditions whose windows lack events that were dropped at a limit. It includes those that the
+// step has not touched, because a node forgets what it has noted at a restart and at an edit.
+func (e *Evaluator) noteLosses() {
 	st := e.state
-	rec := &st.records[i]
-	if !rec.truncated && st.slices == nil {
-		return
-	}
-	l := e.set.conds[rec.cond].stateful
-	if l == nil {
-		return
-	}
-	from, refs := l.from(e), st.referencesOf(i)
-	refs = refs[sinceOffset(refs):]
-	if st.incomplete(i, len(refs)-st.before(refs, from)) || st.slicesOf(rec.cond).inexactFrom(from) {
-		e.inexact.note(rec.cond)
+	for i := range st.records {
+		rec := &st.records[i]
+		list := st.slicesOf(rec.cond)
+		if !rec.truncated && list == nil {
+			continue
+		}
+		l := e.set.conds[rec.cond].stateful
+		if l == nil {
+			continue
+		}
+		from, refs := l.from(e), st.referencesOf(i)
+		refs = refs[sinceOffset(refs):]
+		if st.incomplete(i, len(refs)-st.before(refs, from)) || list.inexactFrom(from) {
+			e.inexact.note(rec.cond)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"hash/fnv"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -296,7 +297,8 @@ func (im *Importer) feed(f fed, t *importTarget, liveSince, copied int64) {
 	if sums && im.ledger.took(cond.id, im.mark) {
 		return
 	}
-	if copied == unknownCopy && im.mayBeFolded(f.cond) {
+	unlisted := cond.roomForImports && im.ledger.dropped(im.mark.at) // an earlier import may have folded it
+	if (copied == unknownCopy || unlisted) && im.mayBeFolded(f.cond) {
 		e.state.setSlices(f.cond, e.state.slicesOf(f.cond).withLoss(im.mark.at))
 		e.touch(f.cond)
 		return
@@ -309,7 +311,7 @@ func (im *Importer) feed(f fed, t *importTarget, liveSince, copied int64) {
 	}
 }
 
-// mayBeFolded reports whether a condition lacks the current event, and may have its live copy among its slices.
+// mayBeFolded reports whether a condition lacks the current event, and may have it or its live copy among its slices.
 func (im *Importer) mayBeFolded(c condIndex) bool {
 	e := im.e
 	if !e.state.slicesOf(c).mayHold(im.mark.at, im.mark.at+im.resolution()-1) {
@@ -345,5 +347,20 @@ func (im *Importer) End() *membership.Rejection {
 	slices.SortFunc(im.added, func(a, b importEntry) int { return compareMarks(a.mark, b.mark) })
 	im.ledger.add(im.added)
 	im.e.ledger = im.ledger.compact()
+	im.foldUnlisted()
 	return im.refused
+}
+
+// foldUnlisted lets large counts fold the events that the ledger no longer lists. It spares the last event's quarter of
+// an hour, where a slice would keep out the events of the next message.
+func (im *Importer) foldUnlisted() {
+	if im.ledger.floor == nil {
+		return
+	}
+	until := sliceStart(min(im.ledger.floor.at, im.mark.at))
+	for _, c := range slices.Sorted(maps.Keys(im.targets)) {
+		if cond := &im.e.set.conds[c]; cond.roomForImports {
+			cond.leaf.(interface{ aggregate() *aggregateLeaf }).aggregate().foldBefore(im.e, c, until)
+		}
+	}
 }

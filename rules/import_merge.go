@@ -37,6 +37,8 @@ func (e *Evaluator) JoinImports(t *Transfer, counted []uint64) *membership.Rejec
 
 func (o occurrence) imported() bool { return o.part == importPartition }
 
+func (o occurrence) logged() bool { return !o.imported() }
+
 // conditions returns the conditions that have a record or a total.
 func (s *State) conditions() (all []condIndex) {
 	for i := range s.records {

@@ -243,6 +243,9 @@ func (s inFlightState) with(other inFlightState, cond *condition, shared overlap
 	}
 	width := cond.width
 	limit := max(len(s.occs), len(other.occs), audience.OccurrencesMax)
+	if cond.roomForImports {
+		limit = retainedMax // the receiver folds them
+	}
 	take := func(from *inFlightState, keep bool) {
 		if keep && from.occs[0].since {
 			out.occs, out.values = out.occs[:0], out.values[:0]

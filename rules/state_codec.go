@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -475,7 +474,7 @@ func (c *condition) keeps(n, bits, values int) bool {
 
 func (s *State) readReferences(r *SnapshotReader, rec *conditionRecord) {
 	n := r.List()
-	if n > audience.CountMax+2 {
+	if n > retainedMax {
 		r.Fail("%d occurrences", n)
 		return
 	}

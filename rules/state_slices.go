@@ -15,12 +15,21 @@ import (
 // slice, so calendar windows stay exact. A sliding window loses a slice with the slice's first instant.
 //
 // Slices and occurrences never hold the same number, but may overlap in time: a late event is an occurrence until the
-// next fold. Imported events are never folded, because only their positions reveal a repeated import.
+// next fold.
+//
+// Only its position reveals that an imported event comes again, in an import, as a live copy or in a merge. So imported
+// occurrences have their own room, and are folded only once the key's [ImportLedger] no longer lists them.
 
 const (
 	// sliceEvaluation is the first evaluation version that has slices.
 	sliceEvaluation = 21
-	sliceMillis     = 15 * 60 * 1000
+	// importRoomEvaluation is the first one in which imported events do not count against the limit.
+	importRoomEvaluation = 22
+	// importRoom is how many times its limit a condition retains at most, with the occurrences that it cannot fold.
+	importRoom = 8
+	// retainedMax bounds the occurrences of any condition.
+	retainedMax = importRoom * audience.OccurrencesMax
+	sliceMillis = 15 * 60 * 1000
 	// slicesMax bounds the slices per condition and key.
 	slicesMax = audience.OccurrencesMax
 )

@@ -148,17 +148,18 @@ func (e *Evaluator) joinSlices(c condIndex, other slicedState, shared overlap) s
 	}
 	own := slicedState{st.slicesOf(c), st.appendOccurrences(nil, i), st.records[i].truncated}
 	list, kept, joining := reconcile(own, other, shared)
-	e.dropWhere(i, own.occs, func(o occurrence) bool { return !hasMoment(kept, o.moment) })
+	e.dropWhere(i, 0, len(own.occs), func(o occurrence) bool { return !hasMoment(kept, o.moment) })
 	st.setSlices(c, list)
 	st.records[i].truncated = false
 	return slicedState{occs: joining, truncated: other.truncated && len(other.occs) == 0}
 }
 
-// dropWhere removes some of the i-th record's first occurrences, which are occs.
-func (e *Evaluator) dropWhere(i int, occs []occurrence, gone func(occurrence) bool) {
-	for end := len(occs); end > 0; {
-		from := end
-		for from > 0 && gone(occs[from-1]) {
+// dropWhere removes some of the i-th record's occurrences, from one index to before another. It gives gone only their
+// moments.
+func (e *Evaluator) dropWhere(i, first, end int, gone func(occurrence) bool) {
+	for end > first {
+		refs, from := e.state.referencesOf(i), end
+		for from > first && gone(occurrence{moment: e.state.moments[refs[from-1].moment()]}) {
 			from--
 		}
 		e.drop(i, from, end)

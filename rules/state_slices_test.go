@@ -30,6 +30,9 @@ type slicedKey struct {
 	st  *State
 	now int64
 	seq uint64
+	// The key's ledger at each import, and that import's [Import.Ingested].
+	ledger   *ImportLedger
+	ingested map[int]int64
 }
 
 func slicedSet(t *testing.T, evaluation int, revision uint64, text string) *RuleSet {
@@ -140,13 +143,21 @@ func (k *slicedKey) edit(to *RuleSet, replayed *slicedKey) {
 	k.set = to
 }
 
-// imports imports an event at each of some minutes after slicedStart. Nothing is known of their live copies.
-func (k *slicedKey) imports(minutes ...int64) {
-	m := &Import{Cutoffs: []ImportCutoff{{Before: k.now, Live: k.now, Conditions: []uint64{k.set.conds[0].id}}}}
-	for _, minute := range minutes {
-		m.Events = append(m.Events, fmt.Sprintf(`{"event":"A","timestamp":%q}`, membership.FormatTime(slicedStart+minute*minuteMs)))
+// imports imports an event at each of some minutes after slicedStart. By default nothing is known of their live copies.
+func (k *slicedKey) imports(minutes ...int64) { k.importsOf("A", minutes) }
+
+func (k *slicedKey) importsOf(name string, minutes []int64) {
+	cutoff := ImportCutoff{Before: k.now, Live: k.now}
+	for _, l := range k.set.Lookbacks() {
+		cutoff.Conditions = append(cutoff.Conditions, l.ID)
 	}
-	im := k.begin().Import(m)
+	m := &Import{Cutoffs: []ImportCutoff{cutoff}, Ingested: k.ingested}
+	for _, minute := range minutes {
+		at := membership.FormatTime(slicedStart + minute*minuteMs)
+		m.Events = append(m.Events, fmt.Sprintf(`{"event":%q,"timestamp":%q}`, name, at))
+	}
+	k.begin().Imported(k.ledger)
+	im := k.ev.Import(m)
 	for _, ok := im.Next(); ok; _, ok = im.Next() {
 		im.Count()
 	}
@@ -317,7 +328,15 @@ func TestRepeatedRecallCountsOnce(t *testing.T) {
 	}
 }
 
-func TestImportsAreNeverFolded(t *testing.T) {
+// minutesFrom returns n consecutive minutes.
+func minutesFrom(first int64, n int) (minutes []int64) {
+	for i := range int64(n) {
+		minutes = append(minutes, first+i)
+	}
+	return minutes
+}
+
+func TestImportsCountOnceBesideSlices(t *testing.T) {
 	t.Parallel()
 	k := newSlicedKey(t, counting(t, 1, "A", "7d"), 0)
 	k.imports(-3, -2, -1)
@@ -326,18 +345,88 @@ func TestImportsAreNeverFolded(t *testing.T) {
 	k.expect(104, false)
 	k.imports(20) // its live copy is folded
 	k.expect(104, true)
+}
 
-	large := newSlicedKey(t, k.set, 0)
-	var minutes []int64
-	for minute := range int64(3 * slicedKeep) {
-		minutes = append(minutes, minute-1000)
+func TestNoEventLowersACountOfImportedEvents(t *testing.T) {
+	t.Parallel()
+	for _, imported := range []int{slicedKeep - 1, slicedKeep, 3 * slicedKeep} {
+		k := newSlicedKey(t, counting(t, 1, "A", "7d"), 0)
+		for range 2 {
+			k.imports(minutesFrom(-1000, imported)...)
+			k.expect(imported, false)
+		}
+		for sent := 1; sent <= 3*slicedKeep && !t.Failed(); sent++ {
+			k.send("A", 1).expect(imported+sent, false)
+		}
 	}
-	large.imports(minutes...)
-	large.imports(minutes...)
-	if n := len(large.st.references); n < slicedKeep-2 {
-		t.Errorf("a large import: got %d occurrences, want about %d", n, slicedKeep)
+}
+
+func TestNoEventLowersASlidingCount(t *testing.T) {
+	t.Parallel()
+	k := newSlicedKey(t, counting(t, 1, "A", "1d"), 0).send("A", 10)
+	k.now = slicedStart + dayMillis // the window begins within the quarter of an hour of those events
+	for sent := 1; sent <= 3*slicedKeep && !t.Failed(); sent++ {
+		k.count("A", k.now)
+		k.expect(10+sent, false)
 	}
-	large.expect(len(large.st.references), true)
+}
+
+func TestImportsBeyondTheirRoomAreInexact(t *testing.T) {
+	t.Parallel()
+	const room = slicedKeep * importRoom
+	k := newSlicedKey(t, counting(t, 1, "A", "7d"), 0)
+	k.imports(minutesFrom(-1000, room+5)...)
+	k.expect(room, true)
+	for range 3 * slicedKeep {
+		before := k.begin().Attributes(false).Values["n"].(float64)
+		if got := k.send("A", 1).begin().Attributes(false).Values["n"].(float64); got < before {
+			t.Fatalf("an event has lowered the count from %v to %v", before, got)
+		}
+	}
+}
+
+func TestUpgradeKeepsACountAndAnImportCompletesIt(t *testing.T) {
+	t.Parallel()
+	const text = "{attribute: n, value: {event: A, within: 7d}}"
+	minutes := minutesFrom(-1000, 3*slicedKeep)
+	k := newSlicedKey(t, slicedSet(t, importRoomEvaluation-1, 1, text), 0)
+	k.imports(minutes...)
+	k.send("A", 40).expect(slicedKeep-1+40, true)
+	k.edit(slicedSet(t, importRoomEvaluation, 1, text), nil)
+	k.expect(slicedKeep-1+40, true)
+	k.imports(minutes...)
+	k.expect(len(minutes)+40, true)
+}
+
+func TestImportsInTransitPassAnEdit(t *testing.T) {
+	t.Parallel()
+	const both = "- {attribute: a, value: {event: A, within: 7d}}\n- {attribute: b, value: {event: B, within: 7d}}"
+	const each = audience.OccurrencesMax - 1000
+	guest := newSlicedKey(t, slicedSet(t, EvaluationVersion, 1, both), 1000)
+	for i := range guest.set.conds {
+		guest.set.conds[i].leaf.(*aggregateValue).keep = audience.OccurrencesMax
+	}
+	guest.importsOf("A", minutesFrom(-each, each))
+	guest.importsOf("B", minutesFrom(-each, each))
+	user := newSlicedKey(t, counting(t, 2, "[A, B]", "7d"), 0)
+	user.set.conds[0].leaf.(*aggregateValue).keep = audience.OccurrencesMax
+	user.join(user.decode(guest.cut(guest.now)))
+	user.expect(2*each, false)
+}
+
+func TestFoldedImportWithoutALiveCopyCountsOnce(t *testing.T) {
+	t.Parallel()
+	k := newSlicedKey(t, counting(t, 1, "A", "7d"), 0)
+	k.ledger = &ImportLedger{floor: &importMark{at: slicedStart - 30*minuteMs}}
+	k.ingested = map[int]int64{0: 0}
+	minutes := minutesFrom(-60, 60)
+	k.imports(minutes...)
+	k.expect(60, false)
+	if len(k.st.references) != 30 {
+		t.Errorf("got %d occurrences, want the 30 that the ledger lists", len(k.st.references))
+	}
+	k.imports(minutes...)
+	k.expect(60, true)
 }
 
 func TestImportThatMeetsOtherSlicesIsInexact(t *testing.T) {

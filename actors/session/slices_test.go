@@ -110,3 +110,21 @@ func TestStepNamesInexactDefinitions(t *testing.T) {
 		t.Errorf("after the window: got %v, want none", got)
 	}
 }
+
+// A node forgets the inexact definitions at a restart and at an edit, so any evaluation must name them again.
+func TestAnyStepOfTheKeyNamesItsInexactDefinitions(t *testing.T) {
+	t.Parallel()
+	k := newBusyKey(t, `
+- {attribute: hourly, value: {event: A, within: 1h}}
+- {audience: inline, when: {formula: n > 5000.0, with: {n: {sum: n, of: A, within: 2h}}}}
+- {audience: summing, when: {sum: n, of: A, within: 1h, gte: 9000}}
+`, 0)
+	k.send(keptMax+1, 1)
+	want := []membership.AudienceKey{"attribute:hourly", "inline", "summing"}
+	for _, message := range []string{`"event":"Other"`, `"type":"identify","traits":{"plan":"pro"}`} {
+		k.valuesRun.send("%s", message)
+		if got := slices.Compact(slices.Sorted(slices.Values(k.ev.Inexact()))); !slices.Equal(got, want) {
+			t.Errorf("after %s: got %v, want %v", message, got, want)
+		}
+	}
+}

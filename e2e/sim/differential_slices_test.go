@@ -75,7 +75,7 @@ func (c *slicedCase) sendRows(id string, lateMax int) {
 	c.send(`%s,"event":%q,"timestamp":%q,"properties":{"n":[%s1]}`, id, name, membership.FormatTime(at), rows)
 }
 
-// sendImport imports some of five events from before the case.
+// sendImport imports some of five events from before the case. Two of them exceed the limit of remembered events.
 func (c *slicedCase) sendImport() {
 	revision := uint64(len(c.revisions))
 	set, err := rules.Compile(revision, c.revisions[revision])
@@ -89,7 +89,9 @@ func (c *slicedCase) sendImport() {
 	for age := int64(1 + c.source.IntN(5)); age > 0; age-- {
 		ingested[len(events)] = 0
 		events = append(events, map[string]any{
-			"event": []string{"A", "B"}[age%2], "timestamp": membership.FormatTime(start - age*minuteMillis), "properties": map[string]any{"n": age},
+			"event":      []string{"A", "B"}[age%2],
+			"timestamp":  membership.FormatTime(start - age*minuteMillis),
+			"properties": map[string]any{"n": slices.Repeat([]int64{age}, 2500)},
 		})
 	}
 	body, err := json.Marshal(map[string]any{"revision": revision, "cutoffs": []rules.ImportCutoff{cutoff}, "events": events, "ingested": ingested})

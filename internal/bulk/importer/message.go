@@ -147,29 +147,32 @@ func (b *Batch) eachKey(part int, visit func([]record) error) error {
 
 // messages calls send with the messages of one part of a planned batch, each key's oldest first.
 func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) error {
+	return b.eachKey(part, func(records []record) error { return b.messagesOf(part, records, cutoffs, send) })
+}
+
+// messagesOf calls send with the messages of one key's records.
+func (b *Batch) messagesOf(part int, records []record, cutoffs []byte, send func(message) error) error {
 	idField := "userId"
 	if part >= buckets {
 		idField = "anonymousId"
 	}
-	return b.eachKey(part, func(records []record) error {
-		key, owner := records[0].key, ownerField(records)
-		id, err := json.Marshal(key)
-		if err != nil {
+	key, owner := records[0].key, ownerField(records)
+	id, err := json.Marshal(key)
+	if err != nil {
+		return err
+	}
+	// An early event with a live copy is sent too, so that its key records the copy.
+	events := slices.DeleteFunc(b.match(records).events, func(e event) bool { return !e.early() && !e.usable() })
+	for ordinal := 0; len(events) > 0; {
+		// The oldest event dates the message, so that an erasure drops it.
+		m := message{key: membership.UserKey(key), payload: fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{%s"cutoffs":%s,"seconds":%t,"ordinal":%d,"events":[`,
+			rules.ImportType, idField, id, membership.FormatTime(events[0].at), owner, cutoffs, b.resolution == second, ordinal)}
+		events, ordinal = m.fill(events, ordinal)
+		if err := send(m); err != nil {
 			return err
 		}
-		// An early event with a live copy is sent too, so that its key records the copy.
-		events := slices.DeleteFunc(b.match(records).events, func(e event) bool { return !e.early() && !e.usable() })
-		for ordinal := 0; len(events) > 0; {
-			// The oldest event dates the message, so that an erasure drops it.
-			m := message{key: membership.UserKey(key), payload: fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{%s"cutoffs":%s,"seconds":%t,"ordinal":%d,"events":[`,
-				rules.ImportType, idField, id, membership.FormatTime(events[0].at), owner, cutoffs, b.resolution == second, ordinal)}
-			events, ordinal = m.fill(events, ordinal)
-			if err := send(m); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // fill completes a message with as many events as fit. It returns the others, and the

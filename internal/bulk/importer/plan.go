@@ -40,6 +40,7 @@ type survey struct {
 
 	sample *rules.ImportSample
 	keys   []membership.UserKey // a sample of the users
+	busy   [parts]bool          // the part has a key that may exceed a condition's limit
 }
 
 // plan assigns the anonymous events and compares the source with the log. Nothing can be
@@ -64,7 +65,12 @@ func (b *Batch) plan() error {
 func (b *Batch) compare() (*survey, error) {
 	s := &survey{sample: b.newSample()}
 	for part := range parts {
-		if err := b.eachKey(part, func(records []record) error { b.surveyKey(s, b.match(records)); return nil }); err != nil {
+		err := b.eachKey(part, func(records []record) error {
+			b.surveyKey(s, b.match(records))
+			s.busy[part] = s.busy[part] || isBusy(records)
+			return nil
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -119,7 +125,8 @@ func (s *survey) countUsable(e *event) {
 // check refuses a planned batch that cannot be sent or would probably count events twice, and warns of
 // duplicates that it cannot rule out.
 func (b *Batch) check() ([]Warning, error) {
-	if _, err := b.cutoffs(); err != nil {
+	cutoffs, err := b.cutoffs()
+	if err != nil {
 		return nil, err
 	}
 	s := b.survey
@@ -131,6 +138,9 @@ func (b *Batch) check() ([]Warning, error) {
 			"name the column that holds the messageId with --id, or decide with --similar same or --similar different"}
 	}
 	warnings, err := b.checkEarlier()
+	if err != nil {
+		return nil, err
+	}
 	warn := func(code, format string, args ...any) {
 		warnings = append(warnings, Warning{code, fmt.Sprintf(format, args...)})
 	}
@@ -156,7 +166,8 @@ func (b *Batch) check() ([]Warning, error) {
 	if e := b.history.Rules().EntityOf(membership.EntityKey(b.options.Entity, "id")); e != nil && e.Owned && b.claims == 0 {
 		warn("no_owner", "no event names an owner, so new keys of %s outlive their customer's erasure: include the creating events, with the customer as their user", e.Name)
 	}
-	return warnings, err
+	limits, err := b.checkLimits(cutoffs)
+	return append(warnings, limits...), err
 }
 
 // unchecked describes the duplicates that the log was too short to rule out, or returns "".

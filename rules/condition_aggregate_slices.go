@@ -10,6 +10,12 @@ import (
 // foldedShare is the part of its limit that a condition folds at once. Each fold copies the slices.
 const foldedShare = 8
 
+// slicedLeaf is the leaf of a condition that has slices.
+type slicedLeaf interface {
+	// foldBefore folds the occurrences before an instant, also the imported ones, if the condition is beyond its limit.
+	foldBefore(e *Evaluator, c condIndex, until int64)
+}
+
 // draftSlices decides whether an aggregate without per folds its oldest occurrences into slices: see state_slices.go.
 func (c *compiler) draftSlices(l *aggregateLeaf, of *audience.Aggregate) {
 	summed := of.Kind == audience.Sum || of.Kind == audience.Avg
@@ -38,7 +44,6 @@ func (l *aggregateLeaf) foldSlices(e *Evaluator, c condIndex, i int) {
 	st.setSlices(c, st.slicesOf(c).since(l.floor(e)))
 }
 
-// foldBefore folds a condition's occurrences before an instant, also the imported ones, if it is beyond its limit.
 func (l *aggregateLeaf) foldBefore(e *Evaluator, c condIndex, until int64) {
 	i, ok := e.state.search(c)
 	if !ok || int(e.state.records[i].n) <= l.keep {

@@ -360,7 +360,7 @@ func (im *Importer) foldUnlisted() {
 	until := sliceStart(min(im.ledger.floor.at, im.mark.at))
 	for _, c := range slices.Sorted(maps.Keys(im.targets)) {
 		if cond := &im.e.set.conds[c]; cond.roomForImports {
-			cond.leaf.(interface{ aggregate() *aggregateLeaf }).aggregate().foldBefore(im.e, c, until)
+			cond.leaf.(slicedLeaf).foldBefore(im.e, c, until)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -71,6 +72,12 @@ func TestBackupAsShipped(t *testing.T) {
 			}
 			for _, stream := range bus.Streams(2) {
 				was, is := contents(t, s.js, stream), contents(t, js, stream)
+				if stream == "KV_"+subject.BucketDefinitions { // it ends with the new id, and so at another sequence
+					if last := is[len(is)-2]; !strings.Contains(last, "settings.id") {
+						t.Errorf("the last definition record is %q, want the id", last)
+					}
+					was, is = was[:len(was)-1], is[:len(is)-2]
+				}
 				// The installation's record says on how many servers it is stored.
 				if !slices.Equal(is, was) && (count == 3 || stream != "KV_usher_installation") {
 					t.Errorf("%s holds\n%q, and held\n%q", stream, is, was)

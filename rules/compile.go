@@ -166,6 +166,7 @@ func (c *compiler) finish() {
 	c.rs.traits = newTraitIndex(c.rs.conds)
 	c.rs.sessionIndex = newSessionIndex(c.rs.conds)
 	c.rs.indexContext()
+	c.rs.indexUsers()
 	empty := NewEvaluator()
 	empty.Begin(&State{}, "", c.rs, 1)
 	for i := range c.rs.conds {

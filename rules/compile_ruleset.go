@@ -48,14 +48,15 @@ type RuleSet struct {
 	sessionSpan int64 // the maximum over all conditions
 	blankness   blankness
 
-	paths        *pathSet
-	events       *eventIndex
-	reads        int // the number of typedReads
-	traits       *traitIndex
-	sessionIndex *sessionIndex
-	context      []contextPath // by path
-	entry        []entryNodes  // by index in entryPaths
-	values       *valueSet     // nil without attributes and carry
+	paths          *pathSet
+	events         *eventIndex
+	reads          int // the number of typedReads
+	traits         *traitIndex
+	sessionIndex   *sessionIndex
+	context        []contextPath // by path
+	userConditions []condIndex
+	entry          []entryNodes // by index in entryPaths
+	values         *valueSet    // nil without attributes and carry
 
 	measurements map[uint64]*measurement // by id; nil without holdouts and goals
 	heldOutOf    *membership.AudienceKey // see HoldingOut

@@ -249,6 +249,8 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 		c.draftTime(d, cond)
 	case *audience.Bucket:
 		c.draftBucket(d, cond)
+	case *audience.User:
+		c.draftUser(d, cond)
 	case *audience.AttributeRef:
 		c.draftAttribute(d, cond)
 	case *audience.Formula:

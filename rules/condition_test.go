@@ -96,6 +96,7 @@ func TestEveryKindHasItsMethods(t *testing.T) {
 		"heldLeaf":       "onDemand reference waiting backfilled",
 		"clockLeaf":      "onDemand zoned waiting",
 		"bucketLeaf":     "onDemand",
+		"userLeaf":       "onDemand",
 	}
 	seen := make(map[string]bool)
 	for _, c := range compileEveryKind(t).conds {

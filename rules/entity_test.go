@@ -78,6 +78,12 @@ func TestEveryKindIsExplainedInAScope(t *testing.T) {
 			}
 		}
 		set, _, err := compileEntities(t, text)
+		if _, ofUsers := defs[0].When.(*audience.User); ofUsers {
+			if err == nil || !strings.Contains(err.Error(), "user cannot be used in scope order") {
+				t.Errorf("%s: got %v, want a refusal", when, err)
+			}
+			continue
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -128,6 +128,31 @@ func TestJudgeOfUsersWithoutHistory(t *testing.T) {
 	}
 }
 
+func TestJudgeOfKnownAndAnonymousUsers(t *testing.T) {
+	t.Parallel()
+	const everyGuest = "every guest enters"
+	for text, want := range map[string]string{
+		"{user: known}": "",
+		"{all: [{user: known}, {none: [{event: X, within: lifetime}]}]}": "",
+		"{all: [{user: anonymous}, {event: X}]}":                         "",
+		"{trait: userId, eq: u1}":                                        "",
+		"{trait: user_id, blank: false}":                                 "",
+		"{user: anonymous}":                                              everyGuest,
+		"{not: {user: known}}":                                           everyGuest,
+		"{any: [{user: anonymous}, {event: X}]}":                         everyGuest,
+		"{all: [{user: anonymous}, {none: [{event: X, within: 1d}]}]}":   everyGuest,
+		"{all: [{user: anonymous}, {user: known}]}":                      "never true",
+		"{all: [{event: X}, {trait: userId, exists: false}]}":            "matches everybody",
+		"{trait: userId, blank: true}":                                   "matches everybody",
+		"{trait: userId, exists: true}":                                  "matches nobody",
+		"{context: userId, blank: false}":                                "matches nobody",
+	} {
+		if got := linted(t, text); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestJudgeFindsWhatIsSurelyNotMeant(t *testing.T) {
 	for text, want := range map[string]string{
 		"{all: [{trait: p, eq: a}, {none: [{event: X}]}]}":                                                "enter when their session ends",

@@ -21,6 +21,8 @@ type State struct {
 	Traits Traits
 
 	known bool // some message has reached the key: see [Evaluator.Greet]
+	// identified is set if the key is a user id: see [Evaluator.Identified]. It is not stored.
+	identified bool
 	// inTransit marks a temporary state that will be merged into one whose sessions may reach further back,
 	// by an identity merge or a backfill. It is not stored.
 	inTransit bool

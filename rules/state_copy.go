@@ -5,6 +5,7 @@ import "slices"
 // copyRecords copies t to s, except for the occurrences, and reuses s's memory. Immutable parts are shared.
 func (s *State) copyRecords(t *State) {
 	s.known = t.known
+	s.identified = t.identified
 	s.sessionsBefore = t.sessionsBefore
 	s.latest = t.latest
 

@@ -202,7 +202,7 @@ func (f *keeperSearch) rule(at decisionIndex) {
 	dec := &f.set.decisions[at]
 	if o := f.outlooks[at]; o.mayHold {
 		k := Keeper{
-			Broad: true, Why: "its rule is true without any event", Remedy: "also require a recent event, or a trait that only known users have",
+			Broad: true, Why: "its rule is true without any event", Remedy: "also require a recent event, or user: known",
 			Misses: "does not admit them before they return", keeps: hasRecord(at),
 		}
 		if dec.audience.Definition == nil {

@@ -50,7 +50,11 @@ func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil &&
 // the test's last input or expectation, whichever is later. An error means that an input is invalid; a failed
 // expectation is reported in the [Outcome].
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
-	c := &check{test: test, audience: name, user: userOf(set, test), out: &Outcome{}}
+	c := &check{test: test, audience: name, out: &Outcome{}}
+	c.user, c.idField = userOf(set, test)
+	if !testsUser(set, name) {
+		c.idField = "userId" // tests that predate that condition keep their result
+	}
 	c.attributes = slices.SortedStableFunc(slices.Values(test.Attributes), func(a, b audience.TestAttributes) int { return cmp.Compare(a.At, b.At) })
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
@@ -79,6 +83,7 @@ type check struct {
 	test     *audience.Test
 	audience membership.AudienceKey
 	user     membership.UserKey
+	idField  string // names the user in lines that have no id
 	run      *Run
 	out      *Outcome
 	seq      uint64
@@ -87,17 +92,27 @@ type check struct {
 	conversions []audience.TestConversion // likewise
 }
 
-// userOf returns the first user that the timeline names. The initial traits, and lines that name no user,
-// belong to them.
-func userOf(set *rules.RuleSet, test *audience.Test) membership.UserKey {
+// userOf returns the first user that the timeline names, and the field that names them. The initial traits, and lines
+// that name no user, belong to them.
+func userOf(set *rules.RuleSet, test *audience.Test) (user membership.UserKey, field string) {
 	for i := range test.Timeline {
 		for _, field := range []string{"userId", "anonymousId"} {
 			if id, ok := test.Timeline[i].Event[field].(string); ok && set.ScopeOf(membership.UserKey(id)) == "" {
-				return membership.UserKey(id)
+				return membership.UserKey(id), field
 			}
 		}
 	}
-	return testUser
+	return testUser, "userId"
+}
+
+// testsUser reports whether an audience tells known users from anonymous ones.
+func testsUser(set *rules.RuleSet, name membership.AudienceKey) bool {
+	find := func(key membership.AudienceKey) *audience.Definition {
+		found, _ := set.Definition(key)
+		return found
+	}
+	d := find(name)
+	return d != nil && d.TestsUser(find)
 }
 
 func (c *check) record(p *membership.Published) {
@@ -179,7 +194,7 @@ func inputBody(in *audience.TestInput) (rules.InputKind, map[string]any) {
 
 func (c *check) apply(kind rules.InputKind, at audience.Millis, body map[string]any) error {
 	if body["userId"] == nil && body["anonymousId"] == nil {
-		body["userId"] = string(c.user)
+		body[c.idField] = string(c.user)
 	}
 	data, err := json.Marshal(body)
 	if err != nil {

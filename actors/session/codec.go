@@ -116,6 +116,7 @@ func (s *Session) read(r *rules.SnapshotReader) (uint64, error) {
 		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
 	}
 	s.state.Read(r, rs)
+	s.state.RestoreIdentified(s.Identified())
 	if err := r.End(); err != nil {
 		return 0, fmt.Errorf("session %q: %w", s.key, err)
 	}

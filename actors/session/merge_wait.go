@@ -124,6 +124,7 @@ func (st *step) resume(e evaluation) {
 
 // decide evaluates the key, or defers that while it waits.
 func (st *step) decide(e *evaluation) []rules.Change {
+	st.ev.Identified(st.s.Identified())
 	if st.s.wait == nil {
 		st.ev.Bulk(e.imported || e.cause == membership.CauseRuleChanged || e.cause == membership.CauseImport)
 		return st.ev.Evaluate()

@@ -86,7 +86,16 @@ func (st *step) receiveTransfer(t *rules.Transfer) *membership.Rejection {
 	if t.Imported {
 		st.beginImport()
 	}
-	return st.routeTransfer(t)
+	if rejection := st.routeTransfer(t); rejection != nil {
+		return rejection
+	}
+	// A transfer that leaves no history here decides nothing, but still shows that the key is a user id.
+	if st.ev.Identified(st.s.Identified()) {
+		on := st.onMessage(membership.CauseMerge)
+		on.other = t.From
+		st.evaluate(on)
+	}
+	return nil
 }
 
 // renewsRetention reports whether a transfer's arrival counts as a message of the key. For a copy, applyCopy

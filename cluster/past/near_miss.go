@@ -35,7 +35,7 @@ func (q *Question) precedingEvents(set *rules.RuleSet, x *membership.Explanation
 			out = append(out, rules.LoggedEvent{Event: ev, Partition: e.Partition, Sequence: e.Sequence, At: e.At})
 		}
 	}
-	if then, err := q.event(); err == nil && then.Kind == rules.EventInput {
+	if then, err := q.event(nil); err == nil && then.Kind == rules.EventInput {
 		add(&journal.Event{Partition: x.Partition, At: x.At, Body: then.Body})
 	}
 	for _, e := range events {

@@ -350,7 +350,7 @@ func (a *explainer) advance(to int64) error {
 func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, error) {
 	q := a.question
 	if len(q.Then) > 0 {
-		m, err := q.event()
+		m, err := q.event(a.run.Session(q.Key))
 		if err != nil {
 			return nil, err
 		}
@@ -388,8 +388,8 @@ func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, err
 	return &x, nil
 }
 
-// event converts q.Then to a message of the user.
-func (q *Question) event() (dryrun.Message, error) {
+// event converts q.Then to a message of the user, whose state is s or nil.
+func (q *Question) event(s *session.Session) (dryrun.Message, error) {
 	body := make(map[string]any)
 	if err := json.Unmarshal(q.Then, &body); err != nil {
 		return dryrun.Message{}, fmt.Errorf("%w: %w", ErrThen, err)
@@ -397,8 +397,9 @@ func (q *Question) event() (dryrun.Message, error) {
 	if body == nil {
 		return dryrun.Message{}, fmt.Errorf("%w: want an object, got null", ErrThen)
 	}
+	field := idField(body, s)
 	delete(body, "anonymousId")
-	body["userId"] = q.Key
+	body[field] = q.Key
 	m := dryrun.Message{Kind: rules.EventInput}
 	if body["type"] == nil && body["event"] == nil && body["traits"] != nil {
 		m.Kind = rules.TraitsInput
@@ -406,4 +407,17 @@ func (q *Question) event() (dryrun.Message, error) {
 	var err error
 	m.Body, err = json.Marshal(body)
 	return m, err
+}
+
+// idField returns the field that names the key in a hypothetical message. A guest stays one, unless the message has
+// a userId. A key without a state is a guest only if the message says so.
+func idField(body map[string]any, s *session.Session) string {
+	guest := body["anonymousId"] != nil
+	if s != nil {
+		guest = !s.Identified() && s.Entity() == nil
+	}
+	if guest && body["userId"] == nil {
+		return "anonymousId"
+	}
+	return "userId"
 }

@@ -14,12 +14,9 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/past"
-	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
-	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -81,7 +78,7 @@ func TestReadersAgreeAcrossTheTakeover(t *testing.T) {
 	n.Restart()
 	n.Apply(`{audience: backfilled, when: {event: Paid, where: {price: {gte: 19.99, lt: 99}}, count: {gte: 2}, within: 2h}}`)
 	now := send(t, n, "last", `"event":"Viewed"`)
-	backtested := backtestMembers(t, n)
+	backtested := backtest(t, n, fmt.Sprintf(paidTwice, "draft"))
 	for key, want := range map[membership.UserKey]bool{
 		"old-retry": true, "old-reuse": true, "old-float": false, "old-label": false,
 		"new-retry": false, "new-reuse": true, "new-float": true, "new-label": true,
@@ -110,23 +107,4 @@ func TestReadersAgreeAcrossTheTakeover(t *testing.T) {
 			t.Errorf("timeline of %s: got %+v, want %d events without a messageId", key, got.Events, want)
 		}
 	}
-}
-
-func backtestMembers(t *testing.T, n *testnode.Node) map[membership.UserKey]bool {
-	t.Helper()
-	drafts, err := rules.Parse("draft", fmt.Appendf(nil, paidTwice, "draft"))
-	testutil.Must(t, err)
-	installation, err := recorded.Of(t.Context(), n.Conn())
-	testutil.Must(t, err)
-	set, err := installation.Alone(t.Context(), drafts[0])
-	testutil.Must(t, err)
-	backtest, err := installation.Replay(t.Context(), set, 0)
-	testutil.Must(t, err)
-	members := map[membership.UserKey]bool{}
-	observer := replay.Observer{Transition: func(p *membership.Published) { members[p.Key] = p.Kind == membership.Entered }}
-	for p := range installation.Settings.Partitions {
-		_, err := backtest.Play(t.Context(), p, observer)
-		testutil.Must(t, err)
-	}
-	return members
 }

@@ -52,8 +52,23 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 		return timeOfDay(c, k.now, k.location(c.TimeZone()))
 	case *audience.Bucket:
 		return inBucket(c, k.key)
+	case *audience.User:
+		return k.isUser() == c.Known
 	}
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
+}
+
+// isUser reports whether a message has named the key as its userId.
+func (k *keyAudit) isUser() bool { return k.userID == string(k.key) }
+
+// testsUser reports whether any audience has a user condition.
+func (r *ruleSet) testsUser() bool {
+	for _, c := range r.distinct {
+		if _, is := c.(*audience.User); is {
+			return true
+		}
+	}
+	return false
 }
 
 // countTrue evaluates every member, without short-circuiting, because held counts from the evaluation that

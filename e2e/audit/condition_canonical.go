@@ -48,6 +48,8 @@ func canonical(c audience.Condition) string {
 		days := slices.Clone(c.Weekdays)
 		slices.Sort(days)
 		return text("time", canonicalOperators(c.Hour, nil), slices.Compact(days), cmp.Or(c.Zone, "UTC"), c.ZoneTrait)
+	case *audience.User:
+		return text("user", c.Known)
 	case *audience.Bucket:
 		return text("bucket", math.Round(c.Percent*100), c.Salt)
 	}

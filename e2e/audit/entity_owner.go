@@ -106,6 +106,7 @@ func (k *keyAudit) claimDeclared(c *body) {
 func (k *keyAudit) receiveOwned(s *step) []transfer {
 	k.applied++
 	k.place(s.at, s.message.Seq)
+	defer k.evaluateIfNamed(s.body.ownedFrom)()
 	k.noteUserID(string(k.key))
 	k.userID = string(k.key)
 	return k.withhold(k.forward(s.body.ownedAlong.at, s.body.ownedAlong.at))

@@ -156,7 +156,7 @@ func (tl *timeline) addScopedTransfer(s step, from source, h *head) {
 		tl.scoped = append(tl.scoped, s)
 		return
 	}
-	s.body = &body{key: h.to, ownedAlong: &h.along}
+	s.body = &body{key: h.to, ownedAlong: &h.along, ownedFrom: h.from}
 	tl.order = append(tl.order, s)
 }
 

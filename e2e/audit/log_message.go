@@ -90,13 +90,14 @@ type body struct {
 	changedAfter int64 // of a sync's update, or 0
 
 	groupID     any
-	groupTraits bool      // an entity's group call, which sets traits
-	origin      *origin   // of a copy
-	ownedAlong  *link     // of a transfer of owned entities, which is no event either
-	contact     contact   // of a guest's event
-	handOver    *handOver // of a transfer that changes an entity's owner
-	ownsUntil   int64     // see timeline.markOwning
-	duplicate   bool      // its key has deduplicated it
+	groupTraits bool               // an entity's group call, which sets traits
+	origin      *origin            // of a copy
+	ownedAlong  *link              // of a transfer of owned entities, which is no event either
+	ownedFrom   membership.UserKey // the sender of that transfer
+	contact     contact            // of a guest's event
+	handOver    *handOver          // of a transfer that changes an entity's owner
+	ownsUntil   int64              // see timeline.markOwning
+	duplicate   bool               // its key has deduplicated it
 
 	exprs      expressions          // of all definitions
 	celResults map[celQuestion]bool // cached results of exprs

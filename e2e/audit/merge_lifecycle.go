@@ -68,6 +68,8 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 		b.sure = b.sure || b.changes(c.Path) || b.other.changed(c)
 	case *audience.Bucket:
 		b.sure = b.sure || !helps()
+	case *audience.User: // the joined history is a known user's
+		b.sure = b.sure || sign == 0 || c.Known != (sign > 0)
 	case *audience.Membership:
 		b.condition(b.joined.rules.defs[c.Audience].When, 0, 0)
 	case *audience.AttributeRef:

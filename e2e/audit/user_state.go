@@ -28,6 +28,7 @@ type keyAudit struct {
 	wait          *wait        // nil unless the key waits for another id's history
 	input         attribution
 	revising      bool
+	decidedAsUser bool // at the latest evaluation
 	backfill      bool // it is a replay for a change of rules, which never waits
 	// renamedTo is the key's new id, if it was the previousId of the latest alias call that
 	// named it; aliasAt is when that happened.
@@ -285,6 +286,7 @@ func (k *keyAudit) receive(g transfer, at int64, seq uint64) []transfer {
 		k.await(g.from, g.at)
 	}
 	g.history.linkedAt = g.at
+	defer k.evaluateIfNamed(g.from)()
 	k.noteUserID(string(k.key))
 	k.userID, k.rank = string(k.key), max(k.rank, g.history.rank)
 	out := k.withhold(append(k.forward(g.at, g.at), k.join(g.from, g.history)...))
@@ -292,6 +294,17 @@ func (k *keyAudit) receive(g transfer, at int64, seq uint64) []transfer {
 		return out
 	}
 	return append(out, k.takeResponse(g.from, g.at)...)
+}
+
+// evaluateIfNamed returns a function that evaluates a key which a transfer has shown to be a user id, even if no history
+// stayed with it.
+func (k *keyAudit) evaluateIfNamed(from membership.UserKey) func() {
+	k.decidedAsUser = k.isUser()
+	return func() {
+		if !k.decidedAsUser && k.rules.testsUser() && len(k.list) > 0 {
+			k.evaluate(cause{word: membership.CauseMerge, with: from})
+		}
+	}
 }
 
 // record adds an event or a trait update to the history, and evaluates the key.
@@ -437,6 +450,7 @@ func (k *keyAudit) deactivate(key membership.AudienceKey, version uint64) {
 // evaluate computes every audience.
 func (k *keyAudit) evaluate(why cause) {
 	defer k.trackWaits()
+	k.decidedAsUser = k.isUser()
 	k.spreadThroughCaps()
 	if k.wait != nil {
 		k.wait.note(why)

@@ -17,8 +17,7 @@ type Audiences struct {
 	versions map[membership.AudienceKey]uint64
 	drawn    int
 	deleted  []membership.AudienceKey
-	scope    string // the entity that the audiences are for, which starts their keys
-	gated    bool   // see Gated
+	gated    bool // see Gated
 }
 
 // Audiences returns an empty set. start is roughly when the traffic begins, in Unix milliseconds.

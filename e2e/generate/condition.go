@@ -40,6 +40,7 @@ type generator struct {
 	language    Language
 	start       int64                    // roughly when the traffic begins, in Unix milliseconds
 	others      []membership.AudienceKey // the audiences that a condition may refer to
+	scope       string                   // the entity that the audiences are for, which starts their keys
 	sessionless bool                     // see [Audiences.Sessionless]
 }
 
@@ -94,6 +95,9 @@ func (d *generator) leaf(depth int) audience.Condition {
 	case 9, 10:
 		return d.sequence()
 	case 11:
+		if d.scope == "" && d.chance(50) {
+			return &audience.User{Known: d.chance(50)}
+		}
 		return d.sessionProperty()
 	case 12:
 		return d.contextual()

@@ -76,6 +76,8 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 		timeKinds(c, add)
 	case *audience.Bucket:
 		add("bucket")
+	case *audience.User:
+		add("user %s", c.Needs())
 	}
 	perKinds(c, add)
 	for _, member := range children(c) {

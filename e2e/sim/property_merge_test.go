@@ -335,7 +335,8 @@ func TestBusyKiosk(t *testing.T) {
 
 // withoutBucket has no condition that depends on the key.
 func withoutBucket(c audience.Condition) audience.Condition {
-	if _, is := c.(*audience.Bucket); is {
+	switch c.(type) {
+	case *audience.Bucket, *audience.User:
 		return &audience.Bucket{Percent: 100}
 	}
 	return c

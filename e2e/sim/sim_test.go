@@ -160,7 +160,7 @@ func wholeKinds() []string {
 		"weekday", "tz Europe/London", "tz Asia/Kolkata", "tz America/New_York", "tz Australia/Lord_Howe",
 		"sequence", "sequence within session", "sequence within duration", "sequence within lifetime", "lasts", "step within", "absent",
 		"count per", "sum per", "avg per", "min per", "max per", "distinct per", "groups", "per day", "per week", "per month", "per in the user's zone",
-		"steps 1", "steps 2", "steps 3", "steps 4", "numeric exists",
+		"steps 1", "steps 2", "steps 3", "steps 4", "numeric exists", "user known", "user anonymous",
 	}
 	for _, path := range []string{
 		"events", "pages", "number", "duration", "age", "idle", "id", "entry.page", "entry.referrer", "device.type",

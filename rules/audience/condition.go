@@ -2,7 +2,7 @@ package audience
 
 // Condition is one node of a definition's when: a group or a leaf. The concrete types are [*Group], [*Not],
 // [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*Changed], [*SessionProperty],
-// [*ContextProperty], [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*AttributeRef] and [*Formula].
+// [*ContextProperty], [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*User], [*AttributeRef] and [*Formula].
 //
 // Each kind's file, condition_KIND.go, has its keywords, parser, schema, canonical form, labels and lint
 // rules. Package rules evaluates it.
@@ -47,7 +47,7 @@ type describedWord struct{ word, description string }
 func kinds() []kind {
 	return []kind{
 		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), changedKind(), sessionKind(),
-		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), attributeKind(), formulaKind(),
+		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), userKind(), attributeKind(), formulaKind(),
 	}
 }
 

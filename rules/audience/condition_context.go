@@ -28,6 +28,7 @@ func (c *ContextProperty) canonical(f canonicalForm) string { return f.value("co
 func (c *ContextProperty) lint(l *linter) analysis {
 	l.position(c.Place, c.Path)
 	l.operators(c.Operators)
+	l.userIDPresence("context field", &c.Comparison)
 	l.versionPath(&c.Comparison)
 	ever := l.leaf(c, c.compared())
 	return analysis{ever: ever, noHistory: always(false), noSession: ever}

@@ -43,7 +43,7 @@ func classifyReads(c Condition) (reads traitReads, known bool) {
 		reads.addZones(c.Place, c.Operators)
 	case *AttributeRef:
 		reads.addZones(c.Place, c.Operators)
-	case *Group, *Not, *AtLeast, *Held, *Formula, *Value, *Sequence, *SessionProperty, *Membership, *Bucket:
+	case *Group, *Not, *AtLeast, *Held, *Formula, *Value, *Sequence, *SessionProperty, *Membership, *Bucket, *User:
 	default:
 		return nil, false
 	}

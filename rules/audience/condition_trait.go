@@ -44,6 +44,7 @@ func (c *Trait) lint(l *linter) analysis {
 	l.position(c.Place, c.Path)
 	l.operators(c.Operators)
 	l.versionPath(&c.Comparison)
+	l.userIDPresence("trait", &c.Comparison)
 	ever := l.leaf(c, c.compared())
 	return analysis{ever: ever, noHistory: l.test(&c.Comparison).of(nil), noSession: ever}
 }

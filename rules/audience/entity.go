@@ -185,6 +185,9 @@ func (c *checkedSet) entities() {
 			c.report(d.Place, fmt.Sprintf("audience %q cannot have a holdout: entity %s is owned, so one user could be in both groups", d.Audience, d.Scope),
 				"remove the holdout")
 		}
+		if d.Scope != "" {
+			c.userInScope(d)
+		}
 		if len(scopes) > 1 {
 			c.scopeReferences(d)
 		}

@@ -187,8 +187,7 @@ func (l *linter) definition(d *Definition) {
 	case !t.ever.fails:
 		l.report(d.When.At(), fmt.Sprintf("the condition of audience %q is always true: every user is a member", d.Audience), "change a condition that is always true, or delete the audience")
 	case t.noHistory.holds && !d.Everyone:
-		l.report(d.When.At(), fmt.Sprintf("audience %q is true for users without any history: every user enters with their first message", d.Audience),
-			"if that is intended, add everyone: true; otherwise add a condition that requires an event or a trait")
+		l.admitsEveryone(d)
 	case t.noSession.holds && !l.sequenced:
 		for _, at := range l.negatedSessions {
 			l.report(at, "this covers only the open session: the users it excludes enter when their session ends",

@@ -50,6 +50,8 @@ func literals(c Condition, out []literal) []literal {
 		member := *c
 		member.NotMember = false
 		return append(out, literal{of: c, text: CanonicalCondition(&member), negated: c.NotMember})
+	case *User:
+		return append(out, literal{of: c, text: CanonicalCondition(&User{Known: true}), negated: !c.Known})
 	}
 	return append(out, literal{of: c, text: CanonicalCondition(c)})
 }

@@ -32,6 +32,12 @@ func (f *facts) blocked(c audience.Condition, x *membership.Explained, want bool
 			v.text = say("Is in the audience {}, which rules out the message", c.Audience)
 		}
 		return v
+	case *audience.User:
+		v.text = say("Is an anonymous visitor, and the rule requires a known user")
+		if want != c.Known {
+			v.text = say("Is a known user, and the rule requires an anonymous visitor")
+		}
+		return v
 	case *audience.Trait:
 		v.text = unaccepted("trait", c.Path, x.Observed)
 	case *audience.AttributeRef:

@@ -134,6 +134,8 @@ func describeLeaf(c audience.Condition) string {
 		return "have a latest context field " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.Membership:
 		return map[bool]string{true: "are not in ", false: "are in "}[c.NotMember] + string(c.Audience)
+	case *audience.User:
+		return map[bool]string{true: "are known users", false: "are anonymous visitors"}[c.Known]
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
 	default: // hours and weekdays, and any future kind

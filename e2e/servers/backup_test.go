@@ -71,17 +71,7 @@ func TestBackupAsShipped(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, stream := range bus.Streams(2) {
-				was, is := contents(t, s.js, stream), contents(t, js, stream)
-				if stream == "KV_"+subject.BucketDefinitions { // it ends with the new id, and so at another sequence
-					if last := is[len(is)-2]; !strings.Contains(last, "settings.id") {
-						t.Errorf("the last definition record is %q, want the id", last)
-					}
-					was, is = was[:len(was)-1], is[:len(is)-2]
-				}
-				// The installation's record says on how many servers it is stored.
-				if !slices.Equal(is, was) && (count == 3 || stream != "KV_usher_installation") {
-					t.Errorf("%s holds\n%q, and held\n%q", stream, is, was)
-				}
+				wantRestored(t, stream, contents(t, s.js, stream), contents(t, js, stream), count)
 			}
 			again, err := js.Consumer(t.Context(), subject.StreamTransitions, "theirs")
 			if err != nil {
@@ -91,6 +81,21 @@ func TestBackupAsShipped(t *testing.T) {
 				t.Errorf("the consumer goes on with %v, %v, after %s", next, err, first.Subject())
 			}
 		})
+	}
+}
+
+// wantRestored compares the contents of a stream before and after a restore on a number of servers.
+func wantRestored(t *testing.T, stream string, was, is []string, count int) {
+	t.Helper()
+	if stream == "KV_"+subject.BucketDefinitions { // it ends with the new id, and so at another sequence
+		if last := is[len(is)-2]; !strings.Contains(last, "settings.id") {
+			t.Errorf("the last definition record is %q, want the id", last)
+		}
+		was, is = was[:len(was)-1], is[:len(is)-2]
+	}
+	// The installation's record says on how many servers it is stored.
+	if !slices.Equal(is, was) && (count == 3 || stream != "KV_usher_installation") {
+		t.Errorf("%s holds\n%q, and held\n%q", stream, is, was)
 	}
 }
 

@@ -64,9 +64,10 @@ type Config struct {
 	Revision string
 	Logger   *slog.Logger // default: none
 
-	host *host        // nil for a webhook
-	rate *channelRate // nil without a channel
-	rule control.Rule // zero for a webhook
+	host     *host        // nil for a webhook
+	rate     *channelRate // nil without a channel
+	redriven *redriven    // nil for a webhook
+	rule     control.Rule // zero for a webhook
 
 	// These are zero for a webhook.
 	service  *Service

@@ -24,12 +24,14 @@ const (
 	claimGrace = 250 * time.Millisecond
 )
 
-// announcement describes a request that a node is sending on a channel.
+// announcement describes a request that a node is sending on a channel, or in a redrive.
 type announcement struct {
 	Node     string        `json:"node"`
 	Rate     string        `json:"rate"`            // see [channelRate.name]
 	Interval time.Duration `json:"interval"`        // between requests at the whole rate
 	Claim    time.Duration `json:"claim,omitempty"` // for how long the node needs a share
+	// Redriven has a redrive's memberships, which the next request must leave alone for Interval: see [redriven].
+	Redriven []uint64 `json:"redriven,omitempty"`
 }
 
 // channelRate spaces the requests of a node's destinations on one channel.
@@ -54,14 +56,16 @@ func (s *Service) announce(a announcement) {
 	_ = s.conn.NATS().Publish(subjectRequests, body) // the next request renews a lost claim
 }
 
-// shareRates applies the other nodes' announcements until ctx ends.
+// shareRates applies the nodes' announcements until ctx ends.
 func (s *Service) shareRates(ctx context.Context) {
 	sub, err := s.conn.NATS().Subscribe(subjectRequests, func(m *nats.Msg) {
 		var a announcement
-		if json.Unmarshal(m.Data, &a) != nil || a.Node == s.id {
+		if json.Unmarshal(m.Data, &a) != nil {
 			return
 		}
-		if rate, ok := s.rates.Load(a.Rate); ok {
+		if len(a.Redriven) > 0 {
+			s.redriven.hear(time.Now(), a)
+		} else if rate, ok := s.rates.Load(a.Rate); ok && a.Node != s.id {
 			rate.(*channelRate).hear(time.Now(), a)
 		}
 	})

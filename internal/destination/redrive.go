@@ -136,7 +136,7 @@ func (e *Engine) newRedrive(ctx context.Context, tried []uint64) (*redrive, erro
 	r.result.Skipped, r.result.Untried = make(map[Skip]int), int(info.NumPending)+info.NumAckPending
 	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
 	r.scheduler.redrive = true
-	r.scheduler.spacer = newSpacer(0) // a correction that waited would be lost at the end of the round
+	r.scheduler.spacer.interval = 0 // a correction that waited would be lost at the end of the round
 	return r, nil
 }
 

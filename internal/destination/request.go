@@ -84,6 +84,10 @@ func (s *scheduler) write(ctx context.Context, p *plan) preset.Result {
 	if s.workers != nil {
 		return s.workers.Assign(ctx, p.send[0].seq, p.items[0])
 	}
+	if s.redrive { // the spacing counts from the request's end, but must also cover the request
+		s.spacer.redriven.announce(s.spacer.name, p.send, s.limits.Spacing)
+		defer s.spacer.redriven.announce(s.spacer.name, p.send, s.limits.Spacing)
+	}
 	result := s.sender.Write(ctx, p.items)
 	s.spacer.note(p.send, &result, time.Now())
 	if result.Outcome == preset.Retry || result.Outcome == preset.Throttled {

@@ -92,6 +92,7 @@ func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, [
 		lanes: make(map[usher.UserKey][]*delivery), limited: make(map[usher.UserKey]bool),
 	}
 	s.spacer = newSpacer(limits.Spacing)
+	s.spacer.redriven, s.spacer.name = e.cfg.redriven, e.cfg.Destination.Name
 	if workers, ok := e.cfg.Sender.(pool); ok {
 		s.useWorkers(workers, e.jobs)
 	}

@@ -48,23 +48,24 @@ type ServiceConfig struct {
 // Service runs and manages the stored destinations. Statuses, Pause and Resume
 // also work on an operator's connection; Run and Redrive are for nodes.
 type Service struct {
-	id      string // in announcements
-	conn    *bus.Conn
-	js      jetstream.JetStream
-	control *control.Service
-	open    func(preset.Config) (preset.Sender, error)
-	peers   func() []string
-	self    func() string
-	host    *host
-	jobs    *nodeJobs
-	hub     *workers.Hub
-	history *history
-	log     *slog.Logger
-	parsed  parseCache
-	listed  atomic.Pointer[listing]
-	rates   sync.Map // a *channelRate by its name
-	paused  atomic.Pointer[pausedRules]
-	loads   loads
+	id       string // in announcements
+	conn     *bus.Conn
+	js       jetstream.JetStream
+	control  *control.Service
+	open     func(preset.Config) (preset.Sender, error)
+	peers    func() []string
+	self     func() string
+	host     *host
+	jobs     *nodeJobs
+	hub      *workers.Hub
+	history  *history
+	log      *slog.Logger
+	parsed   parseCache
+	listed   atomic.Pointer[listing]
+	rates    sync.Map // a *channelRate by its name
+	redriven redriven
+	paused   atomic.Pointer[pausedRules]
+	loads    loads
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -73,6 +74,7 @@ type Service struct {
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
 	s.id, s.self, s.jobs = rand.Text(), cfg.Self, newNodeJobs()
+	s.redriven = redriven{publish: s.announce, until: make(map[uint64]time.Time)}
 	if s.self == nil {
 		s.self = func() string { return "" }
 	}
@@ -106,7 +108,7 @@ type stored struct {
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
-	d = &stored{Config: Config{host: s.host, service: s, rule: r.Rule, control: s.control}}
+	d = &stored{Config: Config{host: s.host, redriven: &s.redriven, service: s, rule: r.Rule, control: s.control}}
 	d.version, d.updated, d.position, d.reach = r.Version, r.Updated, r.Position(), r.Reach
 	channel, err := s.channelOf(ctx, r.Channel)
 	if err != nil {

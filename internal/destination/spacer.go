@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
@@ -17,6 +18,8 @@ import (
 // concurrent use.
 type spacer struct {
 	interval time.Duration
+	redriven *redriven // nil for a webhook
+	name     string    // of the destination
 
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -71,6 +74,7 @@ func (p *spacer) wait(r *record, now time.Time) time.Duration {
 		wait = max(wait, p.inherited.Sub(now))
 	}
 	for _, key := range keys {
+		wait = max(wait, p.redriven.wait(p.name, r.Audience, key, now))
 		last, ok := p.recent[p.hash(r.Audience, key)]
 		if ok && last.seq != r.seq { // a retry repeats the same state
 			wait = max(wait, last.until.Sub(now))
@@ -103,4 +107,52 @@ func (p *spacer) idle(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.until.After(now)
+}
+
+// redriven has the memberships that a redrive has lately sent to a receiver with a spacing. A redrive runs beside the
+// term, and on any node, so it announces them. It is safe for concurrent use, and does nothing if it is nil.
+type redriven struct {
+	publish func(announcement)
+
+	mu     sync.Mutex
+	until  map[uint64]time.Time // by redrivenHash
+	purged time.Time
+}
+
+// redrivenHash is the same on all nodes.
+func redrivenHash(destination string, audience usher.AudienceKey, key usher.UserKey) uint64 {
+	return xxhash.Sum64String(destination + " " + string(audience) + " " + string(key))
+}
+
+// announce tells all nodes of a redrive's request.
+func (r *redriven) announce(destination string, batch []*delivery, spacing time.Duration) {
+	if r == nil || spacing == 0 {
+		return
+	}
+	a := announcement{Interval: spacing}
+	for _, d := range batch {
+		a.Redriven = append(a.Redriven, redrivenHash(destination, d.Audience, d.Key))
+	}
+	r.publish(a)
+}
+
+func (r *redriven) hear(now time.Time, a announcement) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.purged) > a.Interval {
+		r.purged = now
+		maps.DeleteFunc(r.until, func(_ uint64, until time.Time) bool { return until.Before(now) })
+	}
+	for _, hash := range a.Redriven {
+		r.until[hash] = now.Add(a.Interval)
+	}
+}
+
+func (r *redriven) wait(destination string, audience usher.AudienceKey, key usher.UserKey, now time.Time) time.Duration {
+	if r == nil {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(r.until[redrivenHash(destination, audience, key)].Sub(now), 0)
 }

@@ -170,3 +170,20 @@ func TestRateOfItemsCountsThoseThatAreSent(t *testing.T) {
 		}
 	}
 }
+
+func TestSpacingFollowsARedrive(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		cfg := storedConfig(preset.Config{})
+		cfg.redriven = &redriven{until: make(map[uint64]time.Time)}
+		cfg.redriven.publish = func(a announcement) { cfg.redriven.hear(time.Now(), a) }
+		limits := preset.Limits{Items: 75, Spacing: testSpacing}
+		again, term := newRig(t, cfg, limits, always(http.StatusOK)), newRig(t, cfg, limits, always(http.StatusOK))
+		pass(0)
+		again.redrive, again.spacer.interval = true, 0
+		again.toggle("ann")
+		again.wantAfter(t, time.Second, "ann entered")
+		term.toggle("ann", "ann", "bob")
+		term.wantAfter(t, testSpacing-2*time.Second, "bob entered")
+		term.wantAfter(t, 2*time.Second, "bob entered", "ann exited")
+	})
+}

@@ -153,6 +153,9 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 	}
 	in.deduplicate(e)
 	untrusted := in.verify(e)
+	if in.key.Public {
+		e.FillCampaign()
+	}
 	message, why := in.decode(e.JSON())
 	ev := &in.decoded
 	if why == nil && ev.Call == audience.Track && rules.Names(in.key.ServerOnly).Has(ev.Name) {

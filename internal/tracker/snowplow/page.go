@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/base/percent"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 )
 
 // Browsers send URLs that Go's parser refuses, such as /sale-50%-off. So a page's URL is cut, and not validated.
@@ -42,19 +42,10 @@ func pathOf(base string) string {
 }
 
 func (e *event) campaign() object {
-	members := map[string]string{
-		"utm_source": "source", "utm_medium": "medium", "utm_campaign": "name", "utm_term": "term", "utm_content": "content",
-	}
-	campaign := object{}
 	_, query := e.address()
-	for parameter := range strings.SplitSeq(query, "&") {
-		name, value, _ := strings.Cut(parameter, "=")
-		if member := members[unescape(name)]; member != "" && campaign[member] == nil {
-			campaign[member] = unescape(value)
-		}
+	campaign := object{}
+	for member, value := range sdkevent.CampaignOf(query) {
+		campaign[member] = value
 	}
-	return present(campaign)
+	return campaign
 }
-
-// unescape decodes a part of a query, in which a plus sign stands for a space.
-func unescape(text string) string { return percent.Decode(strings.ReplaceAll(text, "+", " ")) }

@@ -49,7 +49,7 @@ type expression struct {
 	result      *cel.Type    // how formulas see the value
 	fingerprint uint64       // equal for expressions that compute the same
 
-	boundedBelow []string // of a formula: see onlyBoundedBelow
+	trends trends // of a formula
 }
 
 // valueUse records the dependents of a value source.

@@ -91,7 +91,7 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 		return audience.Diagnostics{{Message: "formula: the result must be a JSON value, but has type " + cel.FormatCELType(out)}}
 	}
 	x.output = checked.OutputType()
-	x.boundedBelow = onlyBoundedBelow(checked.NativeRep().Expr())
+	x.trends = trendsOf(checked.NativeRep().Expr())
 	if x.program, refused = compiler.program(checked); refused == nil {
 		names := make([]string, len(x.inputs))
 		for i, a := range x.inputs {

@@ -74,13 +74,24 @@ func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed a
 func (l *attributeLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
 
 func (l *attributeLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
-	if formula := l.attribute.value; l.attribute.inline && !negated && !c.admitsEmpty(negated) {
-		for _, a := range formula.inputs {
-			w.input(a, !slices.Contains(formula.boundedBelow, a.name))
-		}
-		return
+	w.expression(l.attribute.value, l.risk(c, negated))
+}
+
+// risk says which errors of the value can put a user into the audience.
+func (l *attributeLeaf) risk(c *condition, negated bool) risk {
+	empty := c.admitsEmpty(negated)
+	switch {
+	case negated && empty: // so does a missing value
+		return risk{lower: true, higher: true, unknown: true}
+	case l.attribute.inline:
+		return risk{lower: negated, higher: !negated, unknown: !negated}
+	case negated:
+		return risk{higher: l.compare.boundedAbove()}
+	case l.compare.hasOnly(audience.OpGt, audience.OpGte):
+		return risk{higher: true, unknown: empty}
 	}
-	w.expression(l.attribute.value, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
+	lower := empty || l.compare.boundedAbove()
+	return risk{lower: lower, higher: !l.compare.hasOnly(audience.OpLt, audience.OpLte), unknown: lower}
 }
 
 func (l *attributeLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polarity) (affected bool) {

@@ -225,7 +225,10 @@ func (l *sessionLeaf) yield(e *Evaluator, _ condIndex) valueResult {
 	return y
 }
 
-func (l *sessionLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+func (l *sessionLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	leavesAt := func(n int64) bool { return n > 1 && l.at(n) == negated }
+	w.add(c, slices.ContainsFunc(l.points, leavesAt))
+}
 
 func (l *sessionLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polarity) bool {
 	if l.property == sessionNumber {

@@ -82,7 +82,10 @@ func (l *traitLeaf) yield(e *Evaluator, c condIndex) valueResult {
 
 func (l *traitLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
 
-func (l *traitLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+func (l *traitLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	testsDate := !negated && l.compare.timed()
+	w.excludesKnown = w.excludesKnown || testsDate || c.admitsEmpty(negated)
+}
 
 func (l *traitLeaf) affectedBy(k *lingerCheck, c condIndex, _ int64, p polarity) bool {
 	return k.changes(l) && !k.helps(l, c, p)

@@ -62,6 +62,25 @@ func (w *window) floor(e *Evaluator) int64 {
 	return floor
 }
 
+// calendar returns the window if it is a calendar period, or else nil.
+func (w *window) calendar() *window {
+	if w.zone == nil {
+		return nil
+	}
+	return w
+}
+
+// beginsFrom returns the first instant at which a calendar window, in every zone that it may have, begins no earlier
+// than from.
+func (w *window) beginsFrom(from int64) int64 {
+	if w.zone.trait == nil {
+		_, next := periodBounds(w.period, from-1, w.zone.fallback)
+		return next
+	}
+	_, next := periodBounds(w.period, from-1+zoneAheadMax, time.UTC)
+	return next + zoneBehindMax
+}
+
 func (w *window) scoped() bool { return w.session }
 
 func (w *window) zoneRules() []*zoneRule { return []*zoneRule{w.zone} }

@@ -34,6 +34,19 @@ type Lookback struct {
 	// Admits reports that missing events can put a user into the audience.
 	// Only [RuleSet.LookbacksOf] sets it.
 	Admits bool
+
+	calendar *window // nil unless it counts a day, week or month
+}
+
+// CompleteAt returns the instant from which it counts no event before from, or [membership.Never] for a lifetime.
+func (l *Lookback) CompleteAt(from int64) int64 {
+	switch {
+	case l.calendar != nil:
+		return l.calendar.beginsFrom(from)
+	case l.Span == Everything:
+		return membership.Never
+	}
+	return from + int64(l.Span)
 }
 
 // Lookbacks returns every condition and value that counts events regardless of sessions.
@@ -48,7 +61,11 @@ func (rs *RuleSet) Lookbacks() []Lookback {
 }
 
 func (rs *RuleSet) lookback(c *condition) Lookback {
-	return Lookback{ID: c.id, Label: c.label, Scope: rs.scopeName(c.scope), Span: c.spans.lookback, Events: c.selectors(), AddsUp: c.sumsLifetime}
+	l := Lookback{ID: c.id, Label: c.label, Scope: rs.scopeName(c.scope), Span: c.spans.lookback, Events: c.selectors(), AddsUp: c.sumsLifetime}
+	if windowed, ok := c.leaf.(interface{ calendar() *window }); ok {
+		l.calendar = windowed.calendar()
+	}
+	return l
 }
 
 func (c *condition) selectors() (all []Selector) {
@@ -78,18 +95,34 @@ func selectorsOf(m *audience.Match) []Selector {
 // LookbacksOf returns the lookbacks that decide an audience or an attribute, also through
 // the audiences and attributes that it refers to, followed by those that it carries.
 func (rs *RuleSet) LookbacksOf(key membership.AudienceKey) []Lookback {
+	return rs.walkLookbacks(key).found
+}
+
+// SessionLookbackOf reports whether a definition reads the session's number, as far as [RuleSet.LookbacksOf] looks. The
+// result has no events. It admits users if earlier sessions would keep them out, and no trait or older event can.
+func (rs *RuleSet) SessionLookbackOf(key membership.AudienceKey) (Lookback, bool) {
+	w := rs.walkLookbacks(key)
+	if w.sessionNumber == nil {
+		return Lookback{}, false
+	}
+	l := *w.sessionNumber
+	l.Span, l.Admits = Everything, l.Admits && !w.excludesKnown
+	return l, true
+}
+
+func (rs *RuleSet) walkLookbacks(key membership.AudienceKey) *lookbackWalk {
+	w := &lookbackWalk{set: rs, seen: make(map[signedCondition]bool), inputs: make(map[signedAttribute]bool)}
 	d, ok := rs.definition(key)
 	if !ok {
-		return nil
+		return w
 	}
-	w := lookbackWalk{set: rs, seen: make(map[signedCondition]bool), inputs: make(map[signedAttribute]bool)}
 	if d.Attribute() == "" {
 		w.node(&rs.decisions[rs.decisionByName[string(key)]].root, false)
 	}
 	for _, x := range rs.expressionsOf(d.Definition) {
-		w.expression(x, false)
+		w.expression(x, risk{})
 	}
-	return w.found
+	return w
 }
 
 type signedCondition struct {
@@ -99,14 +132,38 @@ type signedCondition struct {
 
 type signedAttribute struct {
 	attribute *attribute
-	admits    bool
+	risk      risk
 }
+
+// risk says which errors of a value can put a user into an audience.
+type risk struct {
+	lower, higher bool
+	unknown       bool // assumed for an error whose direction is unknown
+}
+
+// ofInput returns the risk of a formula's input.
+func (r risk) ofInput(t trend) risk {
+	switch t {
+	case falling:
+		return risk{lower: r.higher, higher: r.lower, unknown: r.unknown}
+	case anyTrend:
+		return risk{lower: r.unknown, higher: r.unknown, unknown: r.unknown}
+	}
+	return r
+}
+
+// customerSpanMin is the shortest window in which the absence of an event tells new visitors from customers.
+const customerSpanMin = 30 * dayMillis
 
 type lookbackWalk struct {
 	set    *RuleSet
 	seen   map[signedCondition]bool
 	inputs map[signedAttribute]bool
 	found  []Lookback
+
+	sessionNumber *Lookback // nil unless something reads it
+	// excludesKnown is set by a condition that can keep earlier customers out, by a trait or an older event.
+	excludesKnown bool
 }
 
 func (w *lookbackWalk) node(n *node, negated bool) {
@@ -131,26 +188,38 @@ func (c comparison) boundedAbove() bool {
 	})
 }
 
-func (w *lookbackWalk) expression(x *expression, admits bool) {
-	if x.draft != nil {
-		w.add(&w.set.conds[x.source], admits)
-	}
-	for _, a := range x.inputs {
-		w.input(a, admits)
-	}
+func (c comparison) hasOnly(ops ...audience.Op) bool {
+	return !slices.ContainsFunc(c, func(p predicate) bool { return !slices.Contains(ops, p.op) })
 }
 
-func (w *lookbackWalk) input(a *attribute, admits bool) {
-	if !w.inputs[signedAttribute{a, admits}] {
-		w.inputs[signedAttribute{a, admits}] = true
-		w.expression(a.value, admits)
+// expression adds the sources of a value. Missing events lower each, except that a latest value is right or missing.
+func (w *lookbackWalk) expression(x *expression, r risk) {
+	if x.draft != nil {
+		c := &w.set.conds[x.source]
+		aggregate, ok := c.leaf.(*aggregateLeaf)
+		isLatest := ok && aggregate.kind == audience.Last
+		w.add(c, r.lower && (r.unknown || !isLatest))
+	}
+	for _, a := range x.inputs {
+		input := signedAttribute{a, r.ofInput(x.trends[a.name])}
+		if !w.inputs[input] {
+			w.inputs[input] = true
+			w.expression(a.value, input.risk)
+		}
 	}
 }
 
 func (w *lookbackWalk) add(c *condition, admits bool) {
+	if l, ok := c.leaf.(*sessionLeaf); ok && l.property == sessionNumber {
+		if w.sessionNumber == nil {
+			w.sessionNumber = new(w.set.lookback(c))
+		}
+		w.sessionNumber.Admits = w.sessionNumber.Admits || admits
+	}
 	if c.spans.lookback == 0 {
 		return
 	}
+	w.excludesKnown = w.excludesKnown || (admits && c.spans.lookback >= customerSpanMin)
 	i := slices.IndexFunc(w.found, func(l Lookback) bool { return l.ID == c.id })
 	if i < 0 {
 		i, w.found = len(w.found), append(w.found, w.set.lookback(c))

@@ -37,6 +37,7 @@ func (l *linter) intent(d *Definition) {
 	})
 	l.heldOutNonMembers(d.When, false)
 	l.optionalStarts(d)
+	l.inactivity(d)
 }
 
 // JudgeHoldouts returns the warnings of [Judge] about a definition's references to other

@@ -7,14 +7,15 @@ import (
 )
 
 // startName matches the name of an event that begins a period.
-var startName = regexp.MustCompile(`(?i)(^|[ _.-])(started|signed[ _]?up|registered|subscribed|upgraded|downgraded|activated|installed|invited)$`)
+var startName = regexp.MustCompile(`(?i)(^|[ _.-])` +
+	`(started|signed[ _]?up|opted[ _]?in|joined|enrolled|registered|subscribed|upgraded|downgraded|activated|installed|invited)$`)
 
 // checkoutName matches the name of an event that also ends a period: that of filling a cart.
 var checkoutName = regexp.MustCompile(`(?i)checkout`)
 
-// optionalStarts warns about counts since a start that the audience does not require. Most uses of since are
-// resets, such as a cart since the last order, which are meant to count everything until the first one. Only the
-// event's name tells the two apart.
+// optionalStarts notes counts since a start that the audience does not require. Most uses of since are resets, such
+// as a cart since the last order, which are meant to count everything until the first one. The two have the same form,
+// and one event can be either, so this is a guess and no warning.
 func (l *linter) optionalStarts(d *Definition) {
 	if !d.IsAudience() {
 		return
@@ -25,20 +26,23 @@ func (l *linter) optionalStarts(d *Definition) {
 			return
 		}
 		start := count.Since.Names[0]
-		l.report(count.Since.Place, fmt.Sprintf("no condition requires %s: where there is none, since has no effect, and all events count", start),
-			fmt.Sprintf("add {event: %s, within: ...} under all; if it is optional, add a test that enters without it", start))
+		l.note(count.Since.Place, fmt.Sprintf("this also counts the events of those who never had %s", start),
+			fmt.Sprintf("if they must have had it, add {event: %s, within: ...} under all", start))
 	})
 }
 
-// countsFromStart reports whether a count's since names only events that begin a period.
+// countsFromStart reports whether a count's since seems to begin a period: the count asks for no event after it, or
+// its names say so.
 func (l *linter) countsFromStart(c *Count) bool {
 	if c.Since == nil || c.Since.Call != Track || len(c.Since.Names) == 0 {
 		return false
 	}
-	wantsNone := len(c.Count) > 0 && l.test(&Comparison{Operators: c.Count}).of(float64(0)).holds
+	test := l.test(&Comparison{Operators: c.Count})
+	if test.of(float64(0)).holds && !test.of(float64(1)).holds {
+		return true
+	}
 	for _, name := range c.Since.Names {
-		resets := checkoutName.MatchString(name) && !wantsNone
-		if resets || !startName.MatchString(name) {
+		if checkoutName.MatchString(name) || !startName.MatchString(name) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const day = 24 * 60 * 60 * 1000
@@ -140,7 +142,8 @@ func TestSinceAcrossEdits(t *testing.T) {
 
 func TestAdmits(t *testing.T) {
 	t.Parallel()
-	const others = "audience: buyers\nwhen: {event: A, within: 30d}\n---\nattribute: spent\nvalue: {sum: total, of: A, within: lifetime}\n---\n"
+	const others = "audience: buyers\nwhen: {event: A, within: 30d}\n---\nattribute: spent\nvalue: {sum: total, of: A, within: lifetime}\n---\n" +
+		"attribute: health\nvalue: {formula: 50.0 + spent - 5.0 * b, with: {b: {event: B, within: 30d}}}\n---\n"
 	for when, want := range map[string][]bool{
 		"{event: A, within: 30d}":                                       {false},
 		"{none: [{event: A, within: 30d}]}":                             {true},
@@ -165,6 +168,18 @@ func TestAdmits(t *testing.T) {
 		"{formula: spent > 5.0 && spent < 9.0}":                          {true},
 		"{not: {formula: spent > 5.0}}":                                  {true},
 		"{formula: spent > 2.0 * b, with: {b: {event: B, within: 30d}}}": {false, true},
+
+		"{formula: spent / 10.0 + 5.0 * b > 50.0, with: {b: {event: B, within: 30d}}}":                          {false, false},
+		"{formula: 'math.least(spent, 9.0) + (b > 2.0 ? 5.0 : 0.0) > 9.0', with: {b: {event: B, within: 30d}}}": {false, false},
+		"{formula: spent - 5.0 * b > 50.0, with: {b: {event: B, within: 30d}}}":                                 {false, true},
+		"{formula: '!(spent * -2.0 > -9.0)'}":                                                                   {false},
+		"{formula: '(spent > 2.0 ? 0.0 : 5.0) + double(q) > 6.0', with: {q: {trait: q}}}":                       {true},
+		"{formula: spent * double(q) > 5.0, with: {q: {trait: q}}}":                                             {true},
+		"{not: {formula: spent + 1.0 < 5.0}}":                                                                   {false},
+		"{attribute: health, gte: 40}":                                                                          {false, true},
+		"{attribute: health, gte: 60}":                                                                          {false, true},
+		"{attribute: health, lt: 40}":                                                                           {true, false},
+		"{attribute: health, between: [60, 70]}":                                                                {true, true},
 	} {
 		var got []bool
 		for _, c := range apply(t, fresh(t), 9, others+"audience: a\nwhen: "+when).Gaps(time.UnixMilli(9*day), "a") {
@@ -172,6 +187,74 @@ func TestAdmits(t *testing.T) {
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: admits %v, want %v", when, got, want)
+		}
+	}
+}
+
+func TestCalendarWindowIsCompleteWhenAPeriodBegins(t *testing.T) {
+	t.Parallel()
+	const hour = day / 24
+	for within, want := range map[string]int64{ // the history begins on Tuesday, 6 January 1970
+		"{this: month}":                        31 * day,
+		"{this: month, tz: Asia/Tokyo}":        31*day - 9*hour,
+		"{this: month, tz: {trait: timezone}}": 31*day + 12*hour,
+		"{this: week}":                         11 * day,
+	} {
+		h := apply(t, fresh(t), 8, "audience: a\nwhen: {event: A, within: "+within+"}")
+		if gaps := h.Gaps(time.UnixMilli(want-1), "a"); len(gaps) != 1 || gaps[0].CompleteAt.UnixMilli() != want {
+			t.Errorf("%s: got %+v, want a gap until %v", within, gaps, time.UnixMilli(want).UTC())
+		}
+		if gaps := h.Gaps(time.UnixMilli(want), "a"); len(gaps) != 0 {
+			t.Errorf("%s: got %+v, want no gap in the next period", within, gaps)
+		}
+	}
+	for _, today := range []int64{32, 34} { // the log reaches back to 1 February
+		h := apply(t, fresh(t), today, "audience: a\nwhen: {event: A, within: {this: month}}")
+		if gaps := h.Gaps(time.UnixMilli(today*day), "a"); len(gaps) != 0 {
+			t.Errorf("day %d: got %+v, want no gap", today, gaps)
+		}
+	}
+}
+
+func TestEarlierSessionsAreUnknown(t *testing.T) {
+	t.Parallel()
+	const first = "{session: number, eq: 1}"
+	const visits = "attribute: visits\nvalue: {session: number}\n---\n"
+	gaps := func(h *History, when string) []Condition {
+		next := apply(t, h, 9, visits+"audience: a\nwhen: "+when)
+		return h.sessionGaps(next, time.UnixMilli(9*day), []membership.AudienceKey{"a"})
+	}
+	for when, want := range map[string][]bool{
+		first:                              {true},
+		"{session: number, lte: 3}":        {true},
+		"{not: {session: number, gte: 2}}": {true},
+		"{attribute: visits, eq: 1}":       {true},
+		"{session: number, gte: 2}":        {false},
+		"{not: " + first + "}":             {false},
+		"{session: pages, eq: 1}":          nil,
+
+		"{all: [" + first + ", {trait: country, eq: US}]}":               {true},
+		"{all: [" + first + ", {none: [{event: A, within: 2h}]}]}":       {true},
+		"{all: [" + first + ", {none: [{event: A, within: lifetime}]}]}": {false},
+		"{all: [" + first + ", {trait: createdAt, exists: false}]}":      {false},
+		"{all: [" + first + ", {trait: createdAt, within_last: 1d}]}":    {false},
+	} {
+		var got []bool
+		for _, c := range gaps(fresh(t), when) {
+			got = append(got, c.Admits)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: admits %v, want %v", when, got, want)
+		}
+	}
+	if got := gaps(apply(t, fresh(t), 1, "audience: a\nwhen: "+first), "{session: number, lte: 2}"); len(got) != 0 {
+		t.Errorf("an edit: got %+v, want no new gap", got)
+	}
+	for before, want := range map[string]int64{first: 0, "{event: A}": 9 * day} {
+		h := apply(t, fresh(t), 1, "audience: b\nwhen: "+before)
+		h.set = h.set.WithForgetBlank(day)
+		if got := gaps(h, first); len(got) != 1 || got[0].Since.UnixMilli() != want {
+			t.Errorf("beside %s, with blank states discarded: got %+v, want sessions since %d", before, got, want)
 		}
 	}
 }

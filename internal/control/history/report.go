@@ -73,8 +73,8 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 	}
 	since := time.UnixMilli(from).UTC()
 	c.Since = &since
-	if l.Span != rules.Everything {
-		at := time.UnixMilli(from + int64(l.Span)).UTC()
+	if complete := l.CompleteAt(from); complete != membership.Never {
+		at := time.UnixMilli(complete).UTC()
 		if !at.After(now) {
 			return c
 		}

@@ -60,6 +60,8 @@ type Spec struct {
 	Warnings audience.Diagnostics
 	// Refutes lists the premises of findings that are false while the resource exists.
 	Refutes []audience.Premise
+	// Supplies is nil unless the resource sets traits.
+	Supplies *Supply
 	// Fit, if set, compares the document with the definitions that it reads, as far as they are given.
 	Fit func(Definitions) Fit
 	// Channel, if set, names the channel that the resource sends through. Suits checks the resource against that

@@ -38,6 +38,8 @@ type shard struct {
 	bad     []lineError
 
 	encoder membership.Encoder
+	// members is its entries less its exits since the start. Only the sum over all shards is a size: a merge moves users.
+	members map[membership.AudienceKey]int
 }
 
 // output is a transition: the place of its line in shard.text, and its sort key.
@@ -66,7 +68,7 @@ func newParallelRun(set *rules.RuleSet, config session.Config, cores int) *paral
 		cores = 1 // copies connect any users
 	}
 	for range cores {
-		q := &shard{}
+		q := &shard{members: make(map[membership.AudienceKey]int)}
 		q.run = dryrun.New(set, config, q.emit)
 		p.shards = append(p.shards, q)
 	}
@@ -77,6 +79,11 @@ func (q *shard) emit(t *membership.Published) {
 	start := len(q.text)
 	q.text = append(q.encoder.AppendKeyFirst(q.text, t), '\n')
 	q.outputs = append(q.outputs, output{start, len(q.text), t.Position, t.Key})
+	if t.Kind == membership.Entered {
+		q.members[t.Audience]++
+	} else {
+		q.members[t.Audience]--
+	}
 }
 
 // shardOf returns the shard that evaluates a key.
@@ -257,6 +264,14 @@ func (t *output) compare(u *output) int {
 func (p *parallelRun) users() (n int) {
 	for _, q := range p.shards {
 		n += q.run.Users()
+	}
+	return n
+}
+
+// Members returns how many members an audience has at the simulated time.
+func (s *Simulation) Members(key membership.AudienceKey) (n int) {
+	for _, q := range s.run.shards {
+		n += q.members[key]
 	}
 	return n
 }

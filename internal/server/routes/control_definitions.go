@@ -200,6 +200,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	var past history.Review
 	var drops []destination.Drop
 	var falsePremises []audience.Premise
+	var failingTests audience.Diagnostics
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		if err := c.Authorize(ctx, plan); err != nil { // also in a dry run
@@ -210,6 +211,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 		if request.Documents != nil {
 			review, _ = c.Review(ctx, plan)
 			falsePremises = c.FalsePremises(ctx, plan)
+			failingTests = c.FailingTests(ctx, plan)
 		}
 		return nil
 	}
@@ -222,7 +224,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	if request.Documents != nil {
 		found := request.Documents.Warnings(c.node.Installation().Idle)
 		found = request.Documents.Applicable(found, plan.Changes(), falsePremises)
-		result.Findings = Findings("warning", append(found, review.Warnings...))
+		result.Findings = Findings("warning", slices.Concat(found, review.Warnings, failingTests))
 	}
 	result.EndsMeasurements = plan.EndsMeasurements
 	for _, key := range plan.EndsMeasurements {

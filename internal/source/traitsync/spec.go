@@ -129,12 +129,23 @@ func resourceKind(needsKey bool) control.Kind {
 			s.Removed = ""
 		}
 		canonical, err := json.Marshal(s, json.Deterministic(true))
-		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits()}
+		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits(), Supplies: s.supply()}
 		if s.Entity != "" {
 			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
 		}
 		return parsed, err
 	}}
+}
+
+func (s *spec) supply() *control.Supply {
+	supply := &control.Supply{Scope: s.Entity, Traits: slices.Sorted(maps.Keys(s.Lists)), Others: len(s.Columns) == 0}
+	if supply.Others {
+		supply.Traits = append(supply.Traits, slices.Sorted(maps.Keys(s.Types))...)
+	}
+	for _, c := range s.Columns {
+		supply.Traits = append(supply.Traits, c.As)
+	}
+	return supply
 }
 
 // typedTraits returns the premise of being text from a file, for each trait that a database or a declared type gives.

@@ -345,3 +345,16 @@ test('a slow count shows its estimate, and asks', async ({ page }) => {
   await apply(page).click()
   await expect(page.getByRole('dialog')).toContainText('Estimate: 100 of 200 users would exit')
 })
+
+test('a failing test is named before it is applied', async ({ page }) => {
+  await using node = await new Node().start()
+  await page.goto(node.console + '#/edit')
+  const tests = '[{name: one order, timeline: [{at: 0s, track: Order}], expect: [{at: 0s, entered: true}]}]'
+  await yaml(page).fill(`{audience: a, when: {event: Order, count: 2}, tests: ${tests}}`)
+  await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
+  await apply(page).click()
+  const question = page.getByRole('dialog', { name: 'A test fails' })
+  await expect(question).toContainText(/one order.*entry at 0s is missing/)
+  await question.getByRole('button', { name: 'Apply anyway' }).click()
+  await expect(page.getByText(/, version 1/)).toBeVisible()
+})

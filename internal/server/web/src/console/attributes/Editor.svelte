@@ -12,6 +12,7 @@
   import Definition from '../rule/Definition.svelte'
   import { discardedHistory } from '../rule/discarded'
   import Discards from '../rule/Discards.svelte'
+  import { inWords } from '../rule/findings'
   import { Draft } from '../rule/draft.svelte'
   import HistoryNote from '../rule/HistoryNote.svelte'
   import { set } from '../rule/text'
@@ -69,6 +70,11 @@
   })
 
   $effect(() => (draft.text ? draft.judge() : undefined))
+
+  function askOrApply(): void {
+    if (name || draft.failingTests.length) asks = 'apply'
+    else void apply()
+  }
 
   async function apply() {
     ;[asks, waits, lookedUp] = [undefined, true, '']
@@ -138,9 +144,7 @@
     <button class="button" disabled={!draft.changed} onclick={() => (draft.text = draft.stored.yaml || template)}>
       Discard
     </button>
-    <button class="button main" disabled={!ready || waits} onclick={name ? () => (asks = 'apply') : apply}>
-      Apply
-    </button>
+    <button class="button main" disabled={!ready || waits} onclick={askOrApply}>Apply</button>
   {/if}
 </div>
 
@@ -175,14 +179,25 @@
   </form>
 {/if}
 
+{#snippet failingTests()}
+  {#each draft.failingTests as f, i (i)}
+    <p>{inWords(f)}</p>
+  {/each}
+{/snippet}
+
 {#if asks === 'delete'}
   <Ask title="Delete {name}?" yes="Delete" act={remove} cancel={() => (asks = undefined)}>
     <p>{deleting}</p>
     <Discards {key} />
   </Ask>
+{:else if asks === 'apply' && !name}
+  <Ask title="A test fails" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+    {@render failingTests()}
+  </Ask>
 {:else if asks === 'apply'}
   <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
     <p>{changing}</p>
+    {@render failingTests()}
     {#each discardedHistory(draft) as warning, i (i)}
       <HistoryNote {...warning} />
     {/each}

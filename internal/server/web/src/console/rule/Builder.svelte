@@ -17,6 +17,7 @@
   import Compared from './Compared.svelte'
   import Definition from './Definition.svelte'
   import { discardedHistory } from './discarded'
+  import { inWords } from './findings'
   import Discards from './Discards.svelte'
   import { Draft } from './draft.svelte'
   import HistoryNote from './HistoryNote.svelte'
@@ -137,7 +138,7 @@
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
     if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
-    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length + draft.discarding.length + discarded.length === 0) untrack(() => void apply())
+    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length + draft.discarding.length + discarded.length + draft.failingTests.length === 0) untrack(() => void apply())
   })
 
   function begun() {
@@ -291,9 +292,10 @@
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
     <Discards {key} />
   </Ask>
-{:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length || discarded.length)}
-  <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : discarded.length ? 'This discards history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+{:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length || discarded.length || draft.failingTests.length)}
+  <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : discarded.length ? 'This discards history' : draft.failingTests.length ? 'A test fails' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
+    {#each draft.failingTests as f, i (i)}<p>{inWords(f)}</p>{/each}
     {#each draft.discarding as f, i (i)}<HistoryNote finding={f} />{/each}
     {#each discarded as warning, i (i)}<HistoryNote {...warning} />{/each}
     {#each admitting as f, i (i)}<HistoryNote finding={f} />{/each}

@@ -23,6 +23,8 @@ export interface Finding {
   discards?: boolean
   /** Applying would discard the history of a condition, which has this id in the impact preview. */
   history?: string
+  /** A test of the draft fails. */
+  failingTest?: boolean
 }
 
 export interface Checked {
@@ -67,6 +69,7 @@ export class Draft {
   readonly forecast = $derived(this.changed && this.#preview?.text === this.text && this.#preview.version === this.stored.version ? this.#preview.forecast : undefined)
   readonly counted = $derived(this.forecast !== undefined && !this.forecast.rough && this.forecast.done === this.forecast.of)
   readonly discarding = $derived(this.checked?.findings.filter((f) => f.discards) ?? [])
+  readonly failingTests = $derived(this.checked?.findings.filter((f) => f.failingTest) ?? [])
   #before: string[] = []
 
   async load(key: string): Promise<void> {

@@ -256,6 +256,13 @@ func (f canonicalForm) ref(ref string) string {
 // value returns a condition that compares the value at a path.
 func (f canonicalForm) value(word string, c *Comparison) string {
 	out := f.operators(c.Operators, canonicalObject{{word, canonicalText(c.Path)}})
-	canonicalSet(&out, "ci", c.IgnoreCase)
+	f.letterCase(&out, c.IgnoreCase, c.ExactCase)
 	return out.text()
+}
+
+// letterCase adds ci. An explicit false only silences findings, so it is no part of an identity.
+func (f canonicalForm) letterCase(out *canonicalObject, ignore, exact bool) {
+	if ignore || (exact && !f.identity) {
+		out.set("ci", canonicalText(ignore))
+	}
 }

@@ -31,6 +31,7 @@ type Aggregate struct {
 	Since      *Match
 	Operators  []Operator
 	IgnoreCase bool
+	ExactCase  bool // as in [Comparison]
 	Per        *Per // nil unless the events are grouped
 	// Formula is a CEL expression over the event that replaces Property, which is empty then.
 	// FormulaAt and FormulaText locate it, as [Match.CELAt] and [Match.CELText] do.
@@ -85,7 +86,7 @@ func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 	}
 	var compared Comparison
 	p.operatorsOf(&compared, m, operandScope{what: word.name, value: c.Kind.operand()}, word.name, "of", "where", "within", "since", "per", "groups")
-	c.Operators, c.IgnoreCase = compared.Operators, compared.IgnoreCase
+	c.Operators, c.IgnoreCase, c.ExactCase = compared.Operators, compared.IgnoreCase, compared.ExactCase
 	return c
 }
 
@@ -110,7 +111,7 @@ func (c *Aggregate) Events() []*Match { return withSince(&c.Match, c.Since) }
 func (c *Aggregate) canonical(f canonicalForm) string {
 	out := f.operators(c.Operators, canonicalObject{{string(c.Kind), c.canonicalSource()}})
 	out.set("of", f.match(&c.Match).text())
-	canonicalSet(&out, "ci", c.IgnoreCase)
+	f.letterCase(&out, c.IgnoreCase, c.ExactCase)
 	f.occurrences(&out, c.Within, c.Since)
 	c.Per.canonical(&out)
 	return out.text()

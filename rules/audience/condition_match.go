@@ -258,7 +258,7 @@ func (f canonicalForm) comparisons(all []Comparison) string {
 // comparison returns the operators of a comparison as a JSON object.
 func (f canonicalForm) comparison(c *Comparison) string {
 	operators := f.operators(c.Operators, nil)
-	canonicalSet(&operators, "ci", c.IgnoreCase)
+	f.letterCase(&operators, c.IgnoreCase, c.ExactCase)
 	return operators.text()
 }
 

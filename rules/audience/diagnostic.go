@@ -21,6 +21,10 @@ type Diagnostic struct {
 	Nearest string
 	// Note marks information that needs no change.
 	Note bool
+	// Lenient marks a warning that an author has no way to mark as meant. It does not fail a strict check.
+	Lenient bool
+	// Edit is the change that ends the finding, or nil.
+	Edit *Edit
 	// Premise is what the finding assumes about the installation, if anything.
 	Premise Premise
 	// Excerpt is the source line, followed by a line with a caret under Place. It is empty if the source is

@@ -15,6 +15,8 @@ type Comparison struct {
 	Path       string
 	Operators  []Operator
 	IgnoreCase bool
+	// ExactCase is an explicit ci: false, which says that the comparison is meant as written. It changes no result.
+	ExactCase bool
 }
 
 // Needs describes the operators for explanations.
@@ -74,6 +76,8 @@ type Operator struct {
 	Yearly bool
 	// Zone is also where within_last, within_next and more_than_ago read a date without an offset.
 	Zone TimeZone
+	// BareDay says that the source has the date of after without a time. Like Place, it is not stored.
+	BareDay bool
 }
 
 // operandType is the type of the compared value, as far as the definition determines it.
@@ -163,6 +167,7 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 		case slices.Contains(scope.modifiers(), f.name):
 		case f.name == "ci":
 			c.IgnoreCase = p.boolean(f.value, "ci")
+			c.ExactCase = !c.IgnoreCase
 		case f.name == "ref":
 			o := Operator{Place: f.Place, Op: OpEq}
 			o.Ref = p.ref(f.value, scope)

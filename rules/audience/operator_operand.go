@@ -42,6 +42,7 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 		o.Operand = p.pattern(n, what)
 	case OpBefore, OpAfter:
 		o.Operand = p.instant(n, what).Format(time.RFC3339Nano)
+		o.BareDay = op == OpAfter && len(n.text) == len(time.DateOnly) && n.text[4] == '-'
 	case OpWithinLast, OpMoreThanAgo, OpWithinNext:
 		o.Operand = p.duration(n, what)
 	case OpGt, OpGte, OpLt, OpLte:

@@ -179,7 +179,9 @@ func parserKeyRemedy(key string) string {
 // checkSize rejects a definition that is too large to store. The definition must have no errors, or it may be
 // incomplete.
 func (p *parser) checkSize(d *Definition) {
-	if size := len(d.Canonical()); size > DefinitionMax {
+	const uncounted = `"ci":false,` // releases up to 0.7.0 did not store it
+	text := string(d.Canonical())
+	if size := len(text) - len(uncounted)*strings.Count(text, uncounted); size > DefinitionMax {
 		p.oversized = true
 		p.report(d.Place, fmt.Sprintf("the definition has %d bytes: the limit is %d", size, DefinitionMax), "shorten its lists or its tests")
 	}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// wordsMax is more words than a definition has. In canonical form a word and its separator
-	// take two bytes or more; the margin is for defaults that it leaves out, such as ci: false.
+	// take two bytes or more; the margin is for defaults that it leaves out, such as yearly: false.
 	wordsMax = DefinitionMax * 3 / 4
 	// documentsMax is more definitions and resources than an installation has.
 	documentsMax = 2 * AudiencesMax

@@ -111,7 +111,7 @@ func (f *missFinder) take(s *missSearch, logged LoggedEvent, body func() map[str
 	tooEarly := s.after != nil && occurred < s.after.Occurred
 	var miss *membership.NearMiss
 	if !s.check.selects(eventName{ev.Call, ev.Name}) {
-		miss = missedSpelling(s.check.match, ev)
+		miss = missedPage(s.check.match, ev)
 		if miss == nil {
 			return false
 		}
@@ -163,13 +163,14 @@ func (v *valueCheck) nearMiss(body map[string]any, at int64) *membership.NearMis
 		Filter: clipShown(strings.TrimSpace(v.of.Path + " " + v.needs)), Found: describeFound(v.of.Path, &x),
 		Hint: path.misplaced(body),
 	}
+	reading := newComparisonReading(v.of, site{}, "")
+	if spelled := newSpellingReader(reading, nil); spelled != nil && spelled.means(&x, at) {
+		miss.Hint = "texts are compared exactly: list both spellings"
+	}
 	anyCase := *v.of
 	anyCase.IgnoreCase = true
 	if compare, err := prepareComparison(&anyCase); err == nil && compare.holds(&x, at) {
 		miss.Hint = "add ci: true to ignore case"
-	}
-	if v.missedPath != "" {
-		miss.Hint = v.missedPathFinding().Remedy
 	}
 	return miss
 }

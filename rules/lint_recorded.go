@@ -11,7 +11,7 @@ import (
 )
 
 // Sightings lints definitions against recorded messages. It finds the conditions that no message could have
-// satisfied.
+// satisfied, and those that a person would read differently: see [Sightings.Misreadings].
 type Sightings struct {
 	cel     celLinter
 	vars    celVars
@@ -19,7 +19,6 @@ type Sightings struct {
 	byName  map[eventName][]*matchCheck // the checks that need more events
 	// byPrefix holds the checks of name patterns, by call.
 	byPrefix map[audience.CallType][]prefixCheck
-	names    map[eventName]int // events by call and name
 	events   int
 	traits   map[string]bool // top-level traits that were set
 	// Comparisons with an event's context, and with the traits.
@@ -27,6 +26,9 @@ type Sightings struct {
 	ofZones            []*zoneCheck
 	zones              audience.Zones
 	storedInPart       bool
+	stored             int // keys given to Stored, in any scope
+
+	reading secondReading
 
 	set         *RuleSet        // nil unless it comes from [RuleSet.Sightings]
 	entities    []*entityCheck  // as set.entities
@@ -68,15 +70,45 @@ const checkedEventsMax = 10_000
 // checkedNamesMax bounds the property names that a check retains.
 const checkedNamesMax = 200
 
+// storedSample is how many stored keys the second reading of traits asks for.
+const storedSample = 10_000
+
 // NewSightings returns a linter for defs that has seen no messages. It ignores scopes.
 func NewSightings(defs []*audience.Definition) *Sightings {
-	s := &Sightings{byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck), names: make(map[eventName]int), traits: make(map[string]bool)}
-	s.groupTraits = make(map[string]bool)
+	s := newSecondReading(defs, nil)
+	s.wantAll(defs)
+	return s
+}
+
+// newSecondReading returns a linter that finds only misreadings. An attribute that defs lack may be in rs, unless that is nil.
+func newSecondReading(defs []*audience.Definition, rs *RuleSet) *Sightings {
+	s := &Sightings{
+		byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck),
+		traits: make(map[string]bool), groupTraits: make(map[string]bool),
+	}
+	attributes := make(map[string]*audience.Value)
+	if rs != nil {
+		for _, a := range rs.Attributes() {
+			attributes[a.Attribute()], _ = a.When.(*audience.Value)
+		}
+	}
+	for _, d := range defs {
+		if v, ok := d.When.(*audience.Value); ok {
+			attributes[d.Attribute()] = v
+		}
+	}
+	for _, d := range defs {
+		s.reading.add(d, attributes)
+	}
+	return s
+}
+
+// wantAll adds the checks other than the second reading.
+func (s *Sightings) wantAll(defs []*audience.Definition) {
 	for _, d := range defs {
 		audience.Walk(&audience.Group{Of: d.Roots()}, s.condition)
 		s.wantZones(d)
 	}
-	return s
 }
 
 func (s *Sightings) condition(c audience.Condition) {
@@ -111,15 +143,9 @@ func (s *Sightings) condition(c audience.Condition) {
 			s.ofEvents = append(s.ofEvents, v)
 		}
 	case *audience.SessionProperty:
-		i := slices.IndexFunc(entryPaths(), func(p entryPath) bool { return p.property == c.Path })
-		if i < 0 {
-			return
+		if paths := pathsOfEntry(c.Path); paths != nil {
+			s.ofEvents = append(s.ofEvents, newValueCheck(&c.Comparison, "the session's ", paths...))
 		}
-		v := newValueCheck(&c.Comparison, "the session's ")
-		for _, path := range append(entryPaths()[i].paths, entryPaths()[i].ofPage...) {
-			v.paths = append(v.paths, newCheckedPath(path)) // ofPage is in properties
-		}
-		s.ofEvents = append(s.ofEvents, v)
 	}
 }
 
@@ -170,12 +196,12 @@ func (s *Sightings) Event(ev *Event, now int64) {
 
 func (s *Sightings) event(ev *Event, now int64) {
 	s.events++
-	s.names[eventName{ev.Call, ev.Name}]++
 	if ev.SetsTraits() {
 		s.setTraits(ev.Traits, now)
 	}
 	s.vars.reset(ev, min(ev.Timestamp, now))
 	decoded := lazyObject(ev.body)
+	s.reading.event(ev, decoded, now)
 	s.checkByName(eventName{ev.Call, ev.Name}, decoded, now)
 	if ev.Name != "" {
 		s.checkByName(eventName{ev.Call, ""}, decoded, now)
@@ -204,7 +230,11 @@ func lazyObject(text string) func() map[string]any {
 }
 
 // Traits checks a trait update that was applied at now.
-func (s *Sightings) Traits(u *TraitUpdate, now int64) { s.of(u.Key).setTraits(u.Traits, now) }
+func (s *Sightings) Traits(u *TraitUpdate, now int64) {
+	s = s.of(u.Key)
+	s.setTraits(u.Traits, now)
+	s.reading.traits(u.Traits, origin{key: u.Key, now: now})
+}
 
 // LacksTraits reports whether nothing has satisfied some trait condition yet.
 func (s *Sightings) LacksTraits() bool {
@@ -212,10 +242,21 @@ func (s *Sightings) LacksTraits() bool {
 		slices.ContainsFunc(s.entities, func(e *entityCheck) bool { return e.LacksTraits() })
 }
 
+// WantsStored reports whether further stored keys could change the findings: it lacks traits, or has not yet seen a
+// sample of their spellings.
+func (s *Sightings) WantsStored() bool {
+	rereads := func(scope *Sightings) bool {
+		return slices.ContainsFunc(scope.reading.ofTraits, (*comparisonReading).mayDiffer)
+	}
+	return s.LacksTraits() || (s.stored < storedSample && slices.ContainsFunc(s.scopes(), rereads))
+}
+
 // Stored checks a stored key's traits, whose messages may have left the log. Call it after the messages, whose
 // counts it leaves as they are.
 func (s *Sightings) Stored(key membership.UserKey, traits map[string]any, now int64) {
+	s.stored++
 	s = s.of(key)
+	s.reading.traits(traits, origin{key: key, stored: true, now: now})
 	for name := range traits { // marks only; their order does not matter
 		s.traits[name] = true
 	}
@@ -273,7 +314,7 @@ func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, no
 
 // enough reports whether further events would add no evidence.
 func (sg *matchCheck) enough() bool {
-	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads || v.ofPage })
+	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
 	return sg.seen && (!reads || sg.named >= checkedEventsMax)
 }
 
@@ -350,35 +391,32 @@ func (sg *matchCheck) failure() audience.Diagnostic {
 	}
 }
 
-// Findings reports the conditions that no message could have satisfied, and the values that could not be
-// compared.
+// Findings reports the conditions that no message could have satisfied, the values that could not be
+// compared, and the misreadings.
 func (s *Sightings) Findings() audience.Diagnostics {
 	ds := s.uncomparable(false) // the findings below cover the unsatisfied conditions
 	ds = append(ds, s.currencyFindings()...)
-	ds = append(ds, missedValues(s.ofEvents)...)
-	paths := s.recordedPaths()
+	misread, explained := s.reading.findings() // where those are the reason that nothing matches, they suffice
+	ds = append(ds, misread...)
 	for _, sg := range s.matches {
-		missed := missedPaths(sg.match, paths)
-		ds = append(ds, missed...)
-		ds = append(ds, missedValues(sg.where)...)
 		switch {
 		case sg.seen:
-		case sg.named == 0 && len(missed) > 0: // the spelling is the reason
+		case sg.named == 0 && explained[sg.match.Place]:
 		case sg.named == 0:
 			ds = append(ds, s.unnamed(sg.match))
 		default:
-			ds = append(ds, sg.findings()...)
+			ds = append(ds, sg.findings(explained)...)
 		}
 	}
 	ds = append(ds, s.longKeys()...)
 	for _, v := range s.ofEvents {
-		if d, found := v.finding("event", nil); found && s.events > 0 {
+		if d, found := v.finding("event", nil); found && s.events > 0 && !explained[d.Place] {
 			ds = append(ds, d)
 		}
 	}
 	for _, v := range s.ofTraits {
-		if d, found := v.finding("message", slices.Sorted(maps.Keys(s.traits))); found {
-			if d.Nearest == "" && v.uncomparable == 0 && v.missedPath == "" {
+		if d, found := v.finding("message", slices.Sorted(maps.Keys(s.traits))); found && !explained[d.Place] {
+			if d.Nearest == "" && v.uncomparable == 0 {
 				d.Premise = audience.LogIsTypical
 			}
 			if s.storedInPart {
@@ -388,6 +426,29 @@ func (s *Sightings) Findings() audience.Diagnostics {
 		}
 	}
 	return append(ds, s.entityFindings()...).Sorted()
+}
+
+// Misreadings reports the recorded values on which a condition differs from a person's reading of it. That reading
+// ignores the spelling of values and names, takes a blank value for a missing one, compares dates as dates, and knows
+// a page by its name or its path. [Sightings.Findings] includes them.
+func (s *Sightings) Misreadings() (ds audience.Diagnostics) {
+	for _, scope := range s.scopes() {
+		found, _ := scope.reading.findings()
+		ds = append(ds, found...)
+	}
+	return ds.Sorted()
+}
+
+// MissedPaths is [Sightings.Misreadings], which include the pages that are recorded in another spelling.
+//
+// Deprecated: Use Misreadings.
+func (s *Sightings) MissedPaths() audience.Diagnostics { return s.Misreadings() }
+
+// IgnoreStrays leaves out the misreadings of a few values, which any page can send.
+func (s *Sightings) IgnoreStrays() {
+	for _, scope := range s.scopes() {
+		scope.reading.ignoresStrays = true
+	}
 }
 
 // Unread reports the values that could not be compared, such as text in place of a number or a date, and how
@@ -435,10 +496,8 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 	bare := audience.Match{Call: m.Call, Names: m.Names}
 	d := audience.Diagnostic{Place: m.Place, Message: "the log has no " + bare.Label()}
 	var names []string
-	for n := range s.names {
-		if n.call == m.Call {
-			names = append(names, n.name)
-		}
+	for _, n := range s.reading.names.byCall[m.Call] {
+		names = append(names, n.name)
 	}
 	slices.Sort(names)
 	if len(m.Names) > 0 {
@@ -451,13 +510,18 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 }
 
 // findings reports each comparison that no event satisfies or, if there is none, that no event satisfies them
-// all.
-func (sg *matchCheck) findings() audience.Diagnostics {
+// all. It leaves out the comparisons at the explained places.
+func (sg *matchCheck) findings(explained map[audience.Place]bool) audience.Diagnostics {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	of := bare.Label()
 	ds := sg.formulaFindings()
+	misread := false
 	for _, v := range append(slices.Clone(sg.where), sg.property) {
 		if v == nil {
+			continue
+		}
+		if explained[v.of.Place] {
+			misread = true
 			continue
 		}
 		if d, found := v.finding(of, sg.names(v.paths[0].top)); found {
@@ -476,7 +540,7 @@ func (sg *matchCheck) findings() audience.Diagnostics {
 			}
 		}
 	}
-	if len(ds) == 0 && sg.failed < sg.named {
+	if len(ds) == 0 && !misread && sg.failed < sg.named {
 		ds = append(ds, audience.Diagnostic{Place: sg.match.Place, Message: fmt.Sprintf("none of %d recorded events is %s", sg.named, sg.match.Label()),
 			Remedy: "check the comparisons"})
 	}

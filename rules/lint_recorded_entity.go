@@ -21,19 +21,39 @@ type entityCheck struct {
 // Sightings is [NewSightings] for definitions that may have the scope of one of the rule set's entities. Those
 // are checked against the copies that users' events would give.
 func (rs *RuleSet) Sightings(defs []*audience.Definition) *Sightings {
-	inScope := func(scope string) *Sightings {
-		return NewSightings(slices.DeleteFunc(slices.Clone(defs), func(d *audience.Definition) bool { return d.Scope != scope }))
-	}
-	s := inScope("")
-	s.set = rs
-	for _, name := range rs.scopes {
-		check := &entityCheck{Sightings: inScope(name)}
-		if i := slices.IndexFunc(defs, func(d *audience.Definition) bool { return d.Audience == audience.EntityKey(name) }); i >= 0 {
-			check.declared = &defs[i].Place
+	s := rs.SecondReading(defs)
+	s.wantAll(inScope(defs, ""))
+	for i, name := range rs.scopes {
+		check := s.entities[i]
+		check.wantAll(inScope(defs, name))
+		if at := slices.IndexFunc(defs, func(d *audience.Definition) bool { return d.Audience == audience.EntityKey(name) }); at >= 0 {
+			check.declared = &defs[at].Place
 		}
-		s.entities = append(s.entities, check)
 	}
 	return s
+}
+
+// SecondReading is [RuleSet.Sightings] that finds only [Sightings.Misreadings]. Its work per message is bounded.
+func (rs *RuleSet) SecondReading(defs []*audience.Definition) *Sightings {
+	s := newSecondReading(inScope(defs, ""), rs)
+	s.set = rs
+	for _, name := range rs.scopes {
+		s.entities = append(s.entities, &entityCheck{Sightings: newSecondReading(inScope(defs, name), rs)})
+	}
+	return s
+}
+
+func inScope(defs []*audience.Definition, scope string) []*audience.Definition {
+	return slices.DeleteFunc(slices.Clone(defs), func(d *audience.Definition) bool { return d.Scope != scope })
+}
+
+// scopes returns the linter of users, and those of the entities.
+func (s *Sightings) scopes() []*Sightings {
+	all := []*Sightings{s}
+	for _, check := range s.entities {
+		all = append(all, check.Sightings)
+	}
+	return all
 }
 
 // of returns the linter of a key's scope.

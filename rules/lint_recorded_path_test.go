@@ -30,7 +30,7 @@ func TestOtherSpellingOfAPathIsNamed(t *testing.T) {
 		`{page: [/preise/größen, "` + encoded + `"]}`:          "",
 		`{page: "/pricing*"}`:                                  "",
 		`{page: /}`:                                            "",
-		`{page: "*", where: {path: {neq: /pricing}}}`:          "",
+		`{page: "*", where: {path: {neq: /pricing}}}`:          "/pricing/",
 		`{page: "*", where: {path: {starts_with: /pricing/}}}`: "",
 	} {
 		defs, err := audience.Parse("a.yaml", []byte("audience: a\nwhen: "+when))
@@ -50,7 +50,7 @@ func TestOtherSpellingOfAPathIsNamed(t *testing.T) {
 		if want == "" && len(got) == 0 {
 			continue
 		}
-		if len(got) != 1 || !strings.HasSuffix(got[0].Message, `"`+want+`"`) {
+		if len(got) != 1 || !strings.Contains(got[0].Message, `such as "`+want+`"`) {
 			t.Errorf("%s: got %v, want the spelling %q", when, got, want)
 		}
 	}

@@ -1,8 +1,11 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/spelling"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -37,6 +40,67 @@ func (s *Sightings) longKeys() (ds audience.Diagnostics) {
 				Remedy: fmt.Sprintf("group by a single value, or send a shorter list; a user's condition keeps only the last %d members", audience.OccurrencesMax),
 			})
 		}
+	}
+	return ds
+}
+
+// groupValuesMax bounds the values whose first spelling a [groupReading] retains.
+const groupValuesMax = 2000
+
+// groupReading finds the values that per or distinct tells apart, and a person would not. No edit joins them.
+type groupReading struct {
+	at         audience.Place
+	word, path string
+	first      map[string]string // spellings by their key
+	split      map[string]bool   // the keys with a second spelling
+	example    string            // of those
+	values     int
+	blank      int
+	// The senders of the second spellings, and of the blank values.
+	splitBy, blankBy senders
+}
+
+func newGroupReading(at audience.Place, word, path string) *groupReading {
+	return &groupReading{at: at, word: word, path: path, first: make(map[string]string), split: make(map[string]bool)}
+}
+
+func (g *groupReading) take(body map[string]any, from origin) {
+	x := newCheckedPath(g.path).in(body)
+	for member := range x.scalars {
+		g.values++
+		if member.kind != textValue || len(member.text) > nameBytesMax {
+			continue
+		}
+		key := spelling.Key(g.path, member.text)
+		first, known := g.first[key]
+		switch {
+		case key == "":
+			g.blank++
+			g.blankBy.add(from)
+		case !known && len(g.first) < groupValuesMax:
+			g.first[strings.Clone(key)] = strings.Clone(member.text)
+		case known && first != member.text:
+			g.splitBy.add(from)
+			if g.split[key] {
+				continue
+			}
+			g.split[strings.Clone(key)] = true
+			g.example = cmp.Or(g.example, quotedAll([]string{clipShown(first), clipShown(member.text)}))
+		}
+	}
+}
+
+func (g *groupReading) findings(ignoreStrays bool) (ds audience.Diagnostics) {
+	note := func(by *senders, problem string) {
+		if !ignoreStrays || !by.few() {
+			ds = append(ds, audience.Diagnostic{Place: g.at, Note: true, Message: fmt.Sprintf("%s %s %s: fix the sender", g.word, g.path, problem)})
+		}
+	}
+	if len(g.split) > 0 {
+		note(&g.splitBy, fmt.Sprintf("splits %d of %d values by their spelling, as in [%s]", len(g.split), len(g.first), g.example))
+	}
+	if g.blank > 0 {
+		note(&g.blankBy, fmt.Sprintf("takes a blank for a value in %d of %d cases", g.blank, g.values))
 	}
 	return ds
 }

@@ -27,8 +27,6 @@ type valueCheck struct {
 	held         bool
 	failed       samples // values that did not satisfy it
 	badSamples   samples // values that could not be compared
-	ofPage       bool    // it selects pages by their path or URL
-	missedPath   string  // a value that failed only by its spelling
 }
 
 // samples are distinct values, as text.
@@ -68,7 +66,7 @@ func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *
 	held := compare.timed() || compare.holds(&value{}, 0)
 	return &valueCheck{
 		of: &plain, what: what, compare: compare, needs: plain.Needs(), paths: paths, held: held,
-		reads: compare.uncomparable(&value{kind: textValue}), ofPage: selectsPage(&plain),
+		reads: compare.uncomparable(&value{kind: textValue}),
 	}
 }
 
@@ -92,8 +90,7 @@ func newPropertyCheck(c *audience.Aggregate) *valueCheck {
 
 // enough reports whether further messages would add no evidence.
 func (v *valueCheck) enough() bool {
-	checksEach := v.reads || v.ofPage
-	return v.held && (!checksEach || v.taken >= checkedEventsMax)
+	return v.held && (!v.reads || v.taken >= checkedEventsMax)
 }
 
 // take compares the value in a message.
@@ -105,7 +102,7 @@ func (v *valueCheck) take(body map[string]any, now int64) bool {
 		if x.kind != missingValue {
 			v.found++
 		}
-		if v.compare.uncomparable(&x) {
+		if v.compare.uncomparable(&x) && !x.blank() { // a blank stands for a missing value, and fails as one
 			v.uncomparable++
 			v.badSamples.add("", &x)
 		}
@@ -113,7 +110,6 @@ func (v *valueCheck) take(body map[string]any, now int64) bool {
 			holds = true
 			continue
 		}
-		v.takeSpelling(&x, now)
 		if x.kind != missingValue && !v.held {
 			v.failed.add("", &x)
 		}
@@ -165,9 +161,6 @@ func (v *valueCheck) uncomparableFinding(of string) audience.Diagnostic {
 func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bool) {
 	if v.held {
 		return audience.Diagnostic{}, false
-	}
-	if v.missedPath != "" {
-		return v.missedPathFinding(), true
 	}
 	d := audience.Diagnostic{Place: v.of.Place}
 	if v.found > 0 {

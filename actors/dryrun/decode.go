@@ -117,6 +117,17 @@ func (d *Decoded) Event() *rules.Event {
 	return d.input.Event
 }
 
+// ShowTo gives a valid event or trait update to a linter. Call it after [Decoded.Pass].
+func (d *Decoded) ShowTo(s *rules.Sightings) {
+	switch {
+	case d.err != nil:
+	case d.input.Kind == rules.EventInput:
+		s.Event(d.input.Event, d.at)
+	case d.input.Kind == rules.TraitsInput:
+		s.Traits(d.input.Traits, d.at)
+	}
+}
+
 // SignsIn returns the other ids that the message merges into its key.
 func (d *Decoded) SignsIn(config session.Config) []membership.UserKey {
 	if d.err != nil || d.input.Event == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -163,13 +164,16 @@ func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*
 	return r.compile(ctx, 1, closure(activeCopy(draft, draft.Audience), defs, capsOf(defs)))
 }
 
-// Entities compiles only the entities, as they would be after applying the drafts.
+// Conn returns the connection through which it reads.
+func (r *Installation) Conn() *bus.Conn { return r.conn }
+
+// Entities compiles only the entities and attributes, as they would be after applying the drafts.
 func (r *Installation) Entities(ctx context.Context, drafts []*audience.Definition) (*rules.RuleSet, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
 	}
-	entities := slices.DeleteFunc(withDrafts(defs, drafts), func(d audience.Versioned) bool { return d.Entity == nil })
+	entities := slices.DeleteFunc(withDrafts(defs, drafts), func(d audience.Versioned) bool { return d.Entity == nil && d.Attribute() == "" })
 	return r.compile(ctx, 0, entities)
 }
 

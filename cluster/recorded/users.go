@@ -185,9 +185,9 @@ func (r *Installation) storedKeys(ctx context.Context, p int) (keys []membership
 	return slices.Compact(keys), err
 }
 
-// CheckStored shows a linter the traits of stored users until it lacks none, or has seen limit users.
+// CheckStored shows a linter the traits of stored users until it wants no more, or has seen limit users.
 func (r *Installation) CheckStored(ctx context.Context, s *rules.Sightings, limit int) error {
-	if !s.LacksTraits() {
+	if !s.WantsStored() {
 		return nil
 	}
 	_, ends, err := r.conn.CountSnapshots(ctx)
@@ -205,7 +205,7 @@ func (r *Installation) CheckStored(ctx context.Context, s *rules.Sightings, limi
 		if traits, unusable := session.DecodeTraits(state); unusable == nil {
 			s.Stored(key, traits, now)
 		}
-		if !s.LacksTraits() {
+		if !s.WantsStored() {
 			return ErrEnough
 		}
 		return nil

@@ -160,7 +160,7 @@ func mayReadDefinitions(ctx context.Context, nc *nats.Conn) bool {
 
 // explainFile explains a membership from the event log of --log.
 func explainFile(ctx context.Context, term *terminal, flags *explainFlags, name membership.AudienceKey, key membership.UserKey) (*membership.Explanation, error) {
-	set, err := loadRuleSet(ctx, term, flags.audiences)
+	_, set, err := loadRuleSet(ctx, term, flags.audiences)
 	if err != nil {
 		return nil, err
 	}

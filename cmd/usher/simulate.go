@@ -141,7 +141,7 @@ func parseTime(what, text string) (int64, error) {
 }
 
 func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
-	set, err := loadRuleSet(ctx, term, flags.audiences)
+	documents, set, err := loadRuleSet(ctx, term, flags.audiences)
 	if err != nil {
 		return err
 	}
@@ -160,6 +160,7 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	s := backtest.NewSimulation(source, out, backtest.Config{
 		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.sessionConfig(),
 		Strict: flags.strict, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
+		Checked: documents.parsed.Definitions,
 	})
 	if err = s.Run(ctx); err == nil && flags.end != "" {
 		if flags.until < s.Now() {
@@ -172,6 +173,7 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
+	sayWarnings(term, documents.parsed.Sorted(s.Misreadings()))
 	if flags.forgetAnonymous.duration == 0 && s.Elapsed() >= int64(rules.ForgetAnonymousDefault) {
 		term.say("note: nothing expired in this run; by default an installation forgets silent visitors, as --forget-anonymous %s shows", rules.ForgetAnonymousDefault)
 	}
@@ -186,15 +188,16 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 }
 
 // loadRuleSet compiles the definitions of a file or directory.
-func loadRuleSet(ctx context.Context, term *terminal, path string) (*rules.RuleSet, error) {
+func loadRuleSet(ctx context.Context, term *terminal, path string) (*documents, *rules.RuleSet, error) {
 	documents, err := readDocuments(ctx, term, []string{path})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, d := range documents.parsed.EmptyFiles() {
 		term.say("warning: %s", d)
 	}
-	return documents.compile(ctx, term)
+	set, err := documents.compile(ctx, term)
+	return documents, set, err
 }
 
 // compile builds the rule set that the definitions would have as an installation's first revision. Every reference

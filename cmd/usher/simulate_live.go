@@ -35,6 +35,7 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	now := time.Now()
 	from := now.Add(-flags.from)
 	l := backtest.NewLive(r, h, keys, from, now)
+	l.Checked = documents.parsed.Definitions
 	simulated, err := l.Run(ctx)
 	if err != nil {
 		return err
@@ -42,6 +43,11 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	term.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.Messages, "message"),
 		count(l.Users, "user"), count(l.Rejected, "message"), count(l.RuleChanges(), "change"), formatSince(l.First))
 	sayStart(term, l)
+	misread, err := l.Misreadings(ctx)
+	if err != nil {
+		return err
+	}
+	sayWarnings(term, documents.parsed.Sorted(misread))
 	out, finish, err := openResult(term, flags.out)
 	if err != nil {
 		return err

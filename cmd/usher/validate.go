@@ -109,7 +109,8 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	if err := reportValid(term, documents, warnings); err != nil {
 		return err
 	}
-	if n := countWarnings(warnings); flags.strict && n > 0 {
+	binding := slices.DeleteFunc(slices.Clone(warnings), func(d audience.Diagnostic) bool { return d.Lenient })
+	if n := countWarnings(binding); flags.strict && n > 0 {
 		return &mismatchError{count(n, "warning")}
 	}
 	return nil

@@ -108,11 +108,8 @@ func (c *Condition) includes(gap *Condition) bool {
 // discards describes the removed conditions that remember more than a backfill finds, unless one that stays does too.
 func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Discard) {
 	for _, d := range removed {
-		restored := max(h.log.begins(now), purged, now-int64(d.Backfill))
-		restored = min(restored, now-int64(d.Inherited))
-		remembered := max(h.earliest(d.ID), now-int64(d.Span))
-		covers := func(kept rules.Inherited) bool { return h.earliest(kept.ID) <= max(remembered, now-int64(kept.Span)) }
-		if remembered >= restored || slices.ContainsFunc(d.Kept, covers) {
+		_, restored, lost := h.lostPeriod(&d, now, purged)
+		if !lost {
 			continue
 		}
 		verb, remedy := "discards", "to keep that history, leave the condition as it is, or only add event names"
@@ -130,6 +127,16 @@ func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Di
 		})
 	}
 	return all
+}
+
+// lostPeriod returns from when a removed condition remembers events, and from when a backfill restores them. It
+// reports whether the time between is lost.
+func (h *History) lostPeriod(d *rules.Discard, now, purged int64) (remembered, restored int64, lost bool) {
+	restored = max(h.log.begins(now), purged, now-int64(d.Backfill))
+	restored = min(restored, now-int64(d.Inherited))
+	remembered = max(h.earliest(d.ID), now-int64(d.Span))
+	covers := func(kept rules.Inherited) bool { return h.earliest(kept.ID) <= max(remembered, now-int64(kept.Span)) }
+	return remembered, restored, remembered < restored && !slices.ContainsFunc(d.Kept, covers)
 }
 
 // earliest returns the start of the live traffic that a condition has counted under any of its names. For one that

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -24,6 +25,8 @@ type Live struct {
 	Users    int
 	// Initial counts the members that each audience has at the start of the logs. They have no entry.
 	Initial map[membership.AudienceKey]int
+	// Checked are the definitions of which [Live.Misreadings] reports. Set it before [Live.Run].
+	Checked []*audience.Definition
 
 	installation *recorded.Installation
 	history      *recorded.History
@@ -36,6 +39,7 @@ type Live struct {
 	revisions map[uint64]dryrun.Message // the changes found in the logs; every partition has each
 	ownerless map[recordKey]bool        // owned entities that are older than the log, and have a transition
 	copies    *copyLog
+	reading   *rules.Sightings
 
 	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
 }
@@ -78,6 +82,7 @@ func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) 
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	var all []membership.Published
 	l.Messages, l.Rejected, l.Users = 0, 0, 0
+	l.reading = l.set.SecondReading(l.Checked)
 	l.complete = make([]bool, l.installation.Settings.Partitions)
 	l.simulatedMembers, l.Initial = make(map[recordKey]bool), make(map[membership.AudienceKey]int)
 	for p := range l.complete {
@@ -141,6 +146,8 @@ func (l *Live) count(m *replay.Message, rejected error) error {
 	l.Messages++
 	if rejected != nil {
 		l.Rejected++
+	} else if len(l.Checked) > 0 {
+		_ = sight(l.reading, l.set, m.Message, m.At, nil) // it was applied before
 	}
 	if m.Kind != rules.TransferInput {
 		return nil
@@ -149,6 +156,16 @@ func (l *Live) count(m *replay.Message, rejected error) error {
 		l.copies.logged[id] = true
 	}
 	return nil
+}
+
+// Misreadings returns the logged values and stored traits that a person would read differently. Call it after [Live.Run].
+func (l *Live) Misreadings(ctx context.Context) (audience.Diagnostics, error) {
+	if err := l.installation.CheckStored(ctx, l.reading, storedMax); err != nil {
+		return nil, err
+	}
+	found := l.reading.Misreadings()
+	history.AddEditLosses(ctx, l.installation.Conn(), l.Checked, found)
+	return found, nil
 }
 
 // Audiences returns the selected audiences. Call it after [Live.Run].

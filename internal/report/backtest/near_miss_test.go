@@ -30,6 +30,14 @@ func TestNearMissNamesTheFilterAndTheValue(t *testing.T) {
 			`{page: /pricing}`, `{at: 0s, page: /pricing/}, {at: 1s, page: /other}`,
 			`page /pricing; the path is "/pricing/"; paths are compared exactly: list both spellings`,
 		},
+		"named page": {
+			`{page: "/blog/*"}`, `{at: 0s, page: Article, properties: {path: /blog/boots}}`,
+			`page /blog/*; the page is named "Article"; a page that has a name is selected by it: list that name`,
+		},
+		"separator": {
+			`{event: A, where: {name: a b}}`, `{at: 0s, event: A, properties: {name: a_b}}`,
+			`name = a b; name is "a_b"; texts are compared exactly: list both spellings`,
+		},
 		"the latest":           {dear, `{at: 0s, event: A}, ` + cheap + `, {at: 1s, event: B}`, miss},
 		"another name":         {dear, `{at: 0s, event: B}`, ``},
 		"after the failure":    {dear, `{at: 2m, event: A}`, ``},

@@ -25,39 +25,75 @@ const (
 	storedMax = 50_000
 )
 
-// CheckRecent reports values of recent events that cannot be compared, and conditions that no event or stored trait
-// satisfies. It states such an absence only if it has read the whole log in its time. It returns how many events it read.
+// CheckRecent reports values of recent events that cannot be compared or are misread, and conditions that no event or
+// stored trait satisfies. It states such an absence only if it has read the whole log in its time. It returns how many
+// events it read.
 func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
-	r, err := recorded.Of(ctx, conn)
+	c, err := newLogCheck(ctx, conn, definitions, (*rules.RuleSet).Sightings)
 	if err != nil {
 		return nil, 0, err
+	}
+	found, err = c.run(ctx, now)
+	return found, c.events, err
+}
+
+// RecentMisreadings is [CheckRecent] for [rules.Sightings.Misreadings] alone.
+func RecentMisreadings(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {
+	c, err := newLogCheck(ctx, conn, definitions, (*rules.RuleSet).SecondReading)
+	if err != nil {
+		return nil, err
+	}
+	return c.run(ctx, now)
+}
+
+// linterOf returns a linter of some definitions.
+type linterOf func(*rules.RuleSet, []*audience.Definition) *rules.Sightings
+
+func newLogCheck(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, linter linterOf) (*logCheck, error) {
+	r, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, err
 	}
 	set, err := r.Entities(ctx, definitions)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	c := &logCheck{log: r, set: set, sightings: set.Sightings(definitions), deadline: time.Now().Add(recentTimeout)}
+	return &logCheck{log: r, set: set, sightings: linter(set, definitions)}, nil
+}
+
+// run reads the recent messages and the stored traits. If those are few, or leave a condition unsatisfied, it reads
+// older messages too.
+func (c *logCheck) run(ctx context.Context, now time.Time) (audience.Diagnostics, error) {
 	windowStart := now.Add(-recentWindow).UnixMilli()
 	complete, err := c.read(ctx, windowStart, math.MaxInt64)
-	if err != nil || c.events == 0 { // without events, every finding would be spurious
-		return nil, 0, err
+	if err != nil {
+		return nil, err
 	}
-	if err := r.CheckStored(ctx, c.sightings, storedMax); err != nil {
-		return nil, 0, err
+	if err := c.log.CheckStored(ctx, c.sightings, storedMax); err != nil {
+		return nil, err
 	}
-	found = c.sightings.Findings()
-	if complete && slices.ContainsFunc(found, isAbsence) {
-		c.deadline = time.Now().Add(recentTimeout)
+	var found audience.Diagnostics
+	recent := c.events
+	if recent > 0 { // without events, all but misreadings would be spurious
+		misread := c.sightings.Misreadings()
+		found = slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool {
+			return slices.ContainsFunc(misread, func(m audience.Diagnostic) bool { return m.Place == d.Place && m.Message == d.Message })
+		})
+	}
+	absences := slices.ContainsFunc(found, isAbsence)
+	if complete && (absences || recent < recentEnough) {
 		if complete, err = c.read(ctx, 0, windowStart); err != nil {
-			return nil, 0, err
+			return nil, err
 		}
+	}
+	if absences {
 		stillAbsent := slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool { return !isAbsence(d) })
-		found = append(slices.DeleteFunc(found, isAbsence), stillAbsent...).Sorted()
+		found = append(slices.DeleteFunc(found, isAbsence), stillAbsent...)
 	}
 	if !complete {
 		found = withoutAbsences(found)
 	}
-	return found, c.events, nil
+	return append(found, c.sightings.Misreadings()...).Sorted(), nil
 }
 
 // logCheck shows the logs to a linter.
@@ -65,15 +101,15 @@ type logCheck struct {
 	log       *recorded.Installation
 	set       *rules.RuleSet
 	sightings *rules.Sightings
-	deadline  time.Time
 	events    int
 }
 
 var errPeriodEnded = errors.New("the period has ended")
 
 // read adds the messages of a period in Unix milliseconds, one partition after another. It reports whether it has read
-// them all: it stops at the deadline, and once many events have left nothing to report.
+// them all: it stops after recentTimeout, and once many events have left nothing to report.
 func (c *logCheck) read(ctx context.Context, from, until int64) (complete bool, err error) {
+	deadline := time.Now().Add(recentTimeout)
 	for p := range c.log.Settings.Partitions {
 		routed := c.log.Part(p, nil).Routed
 		stopped := false
@@ -86,7 +122,7 @@ func (c *logCheck) read(ctx context.Context, from, until int64) (complete bool, 
 				c.events++
 			}
 			satisfied := isEvent && c.events%recentEnough == 0 && len(c.sightings.Findings()) == 0
-			if satisfied || time.Now().After(c.deadline) {
+			if satisfied || time.Now().After(deadline) {
 				stopped = true
 				return recorded.ErrEnough
 			}

@@ -31,6 +31,8 @@ func Compile(definitions []*audience.Definition) (*rules.RuleSet, error) {
 type Config struct {
 	Rules    *rules.RuleSet
 	Sessions session.Config
+	// Checked are the definitions of which [Simulation.Misreadings] reports.
+	Checked []*audience.Definition
 	// Strict omits the transitions after the first invalid line. Invalid should then fail.
 	Strict bool
 	// Invalid is called for each invalid line. An error stops the simulation.
@@ -48,13 +50,19 @@ type Simulation struct {
 	source *eventlog.Reader
 	run    *parallelRun
 	out    *bufio.Writer
+
+	reading *rules.Sightings
 }
 
 // NewSimulation returns a simulation that writes transitions to out as JSON Lines. Write
 // errors appear when the caller flushes out.
 func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulation {
-	return &Simulation{cfg: cfg, source: log, out: out, run: newParallelRun(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))}
+	run := newParallelRun(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))
+	return &Simulation{cfg: cfg, source: log, out: out, run: run, reading: cfg.Rules.SecondReading(cfg.Checked)}
 }
+
+// Misreadings returns the values so far that a person would read differently.
+func (s *Simulation) Misreadings() audience.Diagnostics { return s.reading.Misreadings() }
 
 // Now returns the simulated time in Unix milliseconds.
 func (s *Simulation) Now() int64 { return s.run.now }
@@ -107,6 +115,7 @@ func (s *Simulation) take(b *batch) error {
 		if e := b.decoded[i].Event(); e != nil && e.Timestamp != membership.Never && !strings.Contains(b.line(i), `"body"`) {
 			s.source.ObserveTime(e.Timestamp)
 		}
+		b.decoded[i].ShowTo(s.reading)
 	}
 	last := endOfLog()
 	if s.cfg.Strict && len(bad) > 0 {

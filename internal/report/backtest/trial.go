@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
@@ -35,6 +36,7 @@ type Trial struct {
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
 	incomplete  audience.Diagnostics
+	recorded    audience.Diagnostics // the findings of ReadRecorded, with what their edits would lose
 }
 
 // NewTrial returns a trial of definitions that are part of set.
@@ -109,7 +111,12 @@ func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from
 			t.incomplete = append(t.incomplete, audience.Diagnostic{Place: d.Place, Note: true, Message: Incomplete(d.Audience, u)})
 		}
 	}
-	return r.CheckStored(ctx, t.sightings, math.MaxInt)
+	if err := r.CheckStored(ctx, t.sightings, math.MaxInt); err != nil {
+		return err
+	}
+	t.recorded = t.sightings.Findings()
+	history.AddEditLosses(ctx, r.Conn(), t.definitions, t.recorded)
+	return nil
 }
 
 // Incomplete describes a condition that makes an audience's result incomplete.
@@ -159,7 +166,11 @@ func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, 
 
 // Findings returns the warnings, and notes on incomplete results. Budget is the maximum transitions per event of one audience.
 func (t *Trial) Findings(budget float64) audience.Diagnostics {
-	found := append(t.sightings.Findings(), t.incomplete...)
+	found := t.recorded
+	if found == nil {
+		found = t.sightings.Findings()
+	}
+	found = slices.Concat(found, t.incomplete)
 	ignored := audience.GroupTraitsIgnored(audience.Place{})
 	if t.sightings.IgnoresGroupTraits() && len(t.definitions) > 0 && !slices.ContainsFunc(found, func(d audience.Diagnostic) bool { return d.Message == ignored.Message }) {
 		ignored.File = t.definitions[0].Place.File

@@ -29,13 +29,12 @@ type sample struct {
 	// readSession lists the definitions with a condition on the open session.
 	readSession []control.Ref
 
-	names   map[eventName]*occurrences
 	senders *senders
 	traffic *traffic
 	delays  *delays
 	orders  *orders
-	// sightings checks the definitions that aggregate or may select pages.
-	sightings *rules.Sightings
+	// sightings checks the definitions that aggregate, and reading finds the values that any of them misreads.
+	sightings, reading *rules.Sightings
 }
 
 // eventName is a call type with a name.
@@ -68,27 +67,21 @@ type use struct {
 	within audience.Window // of its condition, if it has one
 	// counts says that a second copy of an event can change the result.
 	counts bool
-	// incidental says that the names are an entity's, which select pages and screens although they are rarely meant for them.
-	incidental bool
 }
 
 func (u *use) selects(e eventName) bool {
 	return u.match.Call == e.call && (len(u.match.Names) == 0 || rules.Names(u.match.Names).Has(e.name))
 }
 
-func (u *use) mayReadPath() bool {
-	return !u.incidental && (u.match.Call == audience.Page || len(u.match.Where) > 0)
-}
-
 // Begin empties the sample.
 func (s *sample) Begin(site logsample.Site) error {
 	placeholders := site.Placeholders
-	*s = sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
+	*s = sample{senders: newSenders(placeholders), orders: newOrders(placeholders)}
 	s.traffic = newTraffic(placeholders)
 	s.delays = newDelays(site.Idle)
 	s.revision, s.since = site.Revision, site.Now.Add(-sampleAgeMax)
 	var entities []audience.Versioned
-	var checked []*audience.Definition
+	var active, aggregating []*audience.Definition
 	for _, d := range site.Definitions {
 		if d.Status == audience.Paused {
 			continue
@@ -101,15 +94,17 @@ func (s *sample) Begin(site logsample.Site) error {
 		if session {
 			s.readSession = append(s.readSession, control.RefOf(d.Audience))
 		}
-		if aggregates || slices.ContainsFunc(uses, func(u use) bool { return u.mayReadPath() }) {
-			checked = append(checked, d)
+		if aggregates {
+			aggregating = append(aggregating, d)
 		}
+		active = append(active, d)
 	}
 	var err error
 	if s.decoder, err = rules.Compile(0, entities); err != nil {
 		return err
 	}
-	s.sightings = s.decoder.Sightings(checked)
+	s.sightings, s.reading = s.decoder.Sightings(aggregating), s.decoder.SecondReading(active)
+	s.reading.IgnoreStrays()
 	return nil
 }
 
@@ -125,7 +120,7 @@ func usesOf(d *audience.Definition) (uses []use, aggregates, session bool) {
 			for _, call := range []audience.CallType{audience.Track, audience.Page, audience.Screen} {
 				if len(names) > 0 {
 					m := &audience.Match{Call: call, Names: names}
-					uses = append(uses, use{by: control.RefOf(d.Audience), match: m, incidental: call != audience.Track})
+					uses = append(uses, use{by: control.RefOf(d.Audience), match: m})
 				}
 			}
 		}
@@ -175,9 +170,14 @@ func (s *sample) End() []string {
 	return slices.Sorted(maps.Keys(s.senders.crowded()))
 }
 
-// Add counts a message if it is a recent event.
+// Add counts a message if it is a recent event or trait update.
 func (s *sample) Add(m *partition.Message) {
 	at := time.Unix(0, m.Time)
+	if m.Kind == partition.TraitsMessage && at.After(s.since) {
+		if u, err := rules.DecodeTraits(m.Payload, m.Encoding); err == nil {
+			s.reading.Traits(u, at.UnixMilli())
+		}
+	}
 	if m.Kind != partition.EventMessage || !at.After(s.since) {
 		return
 	}
@@ -187,25 +187,45 @@ func (s *sample) Add(m *partition.Message) {
 	}
 	s.events++
 	name := eventName{ev.Call, strings.Clone(ev.Name)}
-	if s.names[name] == nil {
-		s.names[name] = new(occurrences)
-	}
-	s.names[name].add(at)
 	s.senders.add(ev, name)
 	s.traffic.add(string(ev.Key), m.Time)
 	s.delays.add(ev, name, at)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.sightings.Event(ev, at.UnixMilli())
+	s.reading.Event(ev, at.UnixMilli())
 }
 
-func (s *sample) findings() []finding {
-	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
+// findings includes misread, which are the misreadings of s.reading.
+func (s *sample) findings(misread audience.Diagnostics) []finding {
+	found := slices.Concat(misreadings(misread), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
 	found = append(found, s.delays.findings(s.uses, s.readSession)...)
-	for _, w := range slices.Concat(s.sightings.MixedCurrencies(), s.sightings.MissedPaths()) {
+	for _, w := range s.sightings.MixedCurrencies() {
 		found = append(found, findingOf(checkEvents, &w))
 	}
 	if len(found) == 0 {
 		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared or dominant id, common delay, repeated order or mixed currencies in the latest %d events", s.events))}
+	}
+	return found
+}
+
+// misreadings reports each problem once, with the definitions that have it.
+func misreadings(misread audience.Diagnostics) (found []finding) {
+	for i, d := range misread {
+		same := func(other audience.Diagnostic) bool { return other.Message == d.Message && other.Remedy == d.Remedy }
+		if slices.ContainsFunc(misread[:i], same) {
+			continue
+		}
+		var affects []control.Ref
+		for _, other := range misread[i:] {
+			if same(other) && other.File != "" {
+				affects = append(affects, control.ParseRef(other.File))
+			}
+		}
+		f := eventsWarning("conditions", d.Message, d.Remedy, slices.Compact(affects))
+		if d.Note {
+			f.Severity = bus.Note
+		}
+		found = append(found, f)
 	}
 	return found
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
@@ -84,7 +85,7 @@ func (s *Site) findings(ctx context.Context, latest *sample) []bus.Finding {
 	}
 	found := []finding{notChecked(checkDefinitions, err)}
 	if latest.complete { // the check "identity" has left some warnings to it
-		found = append(found, latest.findings()...)
+		found = append(found, latest.findings(latest.reading.Misreadings())...)
 	}
 	return bounded(found)
 }
@@ -229,7 +230,9 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 	if err != nil {
 		r.findings = append(r.findings, notChecked(checkEvents, err))
 	} else {
-		r.findings = append(r.findings, latest.findings()...)
+		misread := latest.reading.Misreadings()
+		history.AddEditLosses(ctx, conn, definitions, misread)
+		r.findings = append(r.findings, latest.findings(misread)...)
 	}
 	return r, nil
 }

@@ -130,10 +130,10 @@ func TestRenamedEvent(t *testing.T) {
 	}
 	s.send(1, "u", `"userId":"u","type":"page","name":"order_completed"`)
 	wantFindings(t, s.warnings())
-	s.send(3, "u#", `"userId":"u#","event":"order_completed"`)
-	s.send(2, "u#", `"userId":"u#","event":"product_viewed"`)
-	const renamed = `warning events names: "order_completed"*events: 3,*affects attribute:orders, unpaid ->`
-	wantFindings(t, s.warnings(), renamed, `"product_viewed"*affects browsing ->`)
+	s.send(6, "u#", `"userId":"u#","event":"order_completed"`)
+	s.send(5, "u#", `"userId":"u#","event":"product_viewed"`)
+	const renamed = `warning events conditions: event Order Completed misses 6 of 7 events, such as "order_completed"`
+	wantFindings(t, s.warnings(), renamed+"*affects attribute:orders ->", `"product_viewed"*affects browsing ->`, renamed+"*enter wrongly*affects unpaid ->")
 	wantFindings(t, s.affecting("unpaid"), renamed)
 	wantFindings(t, s.affecting("loyal"), renamed)
 	wantFindings(t, s.affecting("both-names"))
@@ -143,11 +143,11 @@ func TestPageIsNoMisspelledEventOfAnEntity(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `{entity: order, id: order_id, events: ["Order *"]}`)
 	misspelled := func() []bus.Finding {
-		return slices.DeleteFunc(s.warnings(), func(f bus.Finding) bool { return f.About != "names" })
+		return slices.DeleteFunc(s.warnings(), func(f bus.Finding) bool { return f.About != "conditions" })
 	}
-	s.send(1, "u", `"userId":"u","type":"page","name":"order-history"`)
+	s.send(5, "u", `"userId":"u","type":"page","name":"order-history"`)
 	wantFindings(t, misspelled())
-	s.send(1, "u", `"userId":"u","event":"order_shipped"`)
+	s.send(5, "u", `"userId":"u","event":"order_shipped"`)
 	wantFindings(t, misspelled(), `"order_shipped"*affects entity:order ->`)
 }
 
@@ -155,7 +155,7 @@ func TestSampleIsReusedUntilAnEdit(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `{audience: cart, when: {event: Product Added, within: 1d}}`)
 	wantFindings(t, s.affecting("cart"))
-	s.send(1, "u", `"userId":"u","event":"productAdded"`)
+	s.send(5, "u", `"userId":"u","event":"productAdded"`)
 	wantFindings(t, s.affecting("cart"))
 	s.apply(`{audience: cart, when: {event: Product Added, within: 2d}}`)
 	wantFindings(t, s.affecting("cart"), `"productAdded"`)
@@ -164,12 +164,12 @@ func TestSampleIsReusedUntilAnEdit(t *testing.T) {
 func TestSampleIsTheEndOfEachLog(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `{audience: cart, when: {event: Product Added, within: 1d}}`)
-	s.send(1, "u", `"userId":"u","event":"productAdded"`)
+	s.send(5, "u", `"userId":"u","event":"productAdded"`)
 	for range 26 {
 		s.send(1000, "u", `"userId":"u","event":"Scrolled"`)
 	}
-	s.send(1, "u", `"userId":"u","event":"product_added"`)
-	wantFindings(t, s.warnings(), `"product_added"`, `the id "u" has sent`)
+	s.send(5, "u", `"userId":"u","event":"product_added"`)
+	wantFindings(t, s.warnings(), `misses 5 of 5 events, such as "product_added"`, `the id "u" has sent`)
 }
 
 func TestIDsOfManyPeople(t *testing.T) {
@@ -294,14 +294,20 @@ func TestBlockedCampaignExpires(t *testing.T) {
 	})
 }
 
-func TestOtherSpellingOfAPathIsReported(t *testing.T) {
+func TestLaterSpellingIsReportedUnlessItIsAStray(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `
 - {audience: pricing, when: {page: /pricing}}
-- {audience: help, when: {event: Clicked, where: {path: /help}}}`)
-	s.send(1, "ann", `"type":"page","userId":"ann","properties":{"path":"/pricing"}`)
+- {audience: paying, when: {trait: plan, eq: pro}}`)
+	send := func(n int, path, plan string) {
+		s.send(n, "u#", `"type":"page","userId":"u#","properties":{"path":"`+path+`"}`)
+		s.send(n, "u#", `"type":"identify","userId":"u#","traits":{"plan":"`+plan+`"}`)
+	}
+	send(5, "/pricing", "pro")
+	send(2, "/pricing/", "PRO")
 	wantFindings(t, s.warnings())
-	s.send(1, "ann", `"type":"page","userId":"ann","properties":{"path":"/pricing/"}`)
-	s.send(1, "ann", `"event":"Clicked","userId":"ann","properties":{"path":"/help/"}`)
-	wantFindings(t, s.warnings(), `does not match the recorded "/help/"`, `page /pricing does not match the recorded "/pricing/"`)
+	send(3, "/pricing/", "PRO")
+	wantFindings(t, s.warnings(),
+		`plan misses 5 of 10 values, such as "PRO": add ci: true; this affects paying -> *the edit loses no history`,
+		`page /pricing misses 5 of 10 views, such as "/pricing/"`)
 }

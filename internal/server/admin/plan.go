@@ -195,6 +195,7 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 		return
 	}
 	noteAbsences(unseen, events)
+	history.AddEditLosses(ctx, d.conn, documents.Definitions, unseen)
 	if unseen = documents.Applicable(unseen, plan.Changes(), nil); len(unseen) > 0 {
 		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events
 	}

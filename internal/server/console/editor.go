@@ -91,14 +91,22 @@ type checkResponse struct {
 
 const draftMax = 256 << 10
 
-// check validates a draft without storing it.
-func (con *Console) check(r *http.Request) (any, error) {
+func readDraft(r *http.Request) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
 	if err != nil || len(text) > draftMax {
 		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errInvalid, draftMax)
 	}
 	if err := control.CheckPatterns(r.Context(), map[string][]byte{"": text}); err != nil {
 		return nil, fmt.Errorf("%w: %w", errInvalid, err)
+	}
+	return text, nil
+}
+
+// check validates a draft without storing it.
+func (con *Console) check(r *http.Request) (any, error) {
+	text, err := readDraft(r)
+	if err != nil {
+		return nil, err
 	}
 	out := checkResponse{Findings: []finding{}}
 	drafts, err := rules.Parse("", text)
@@ -165,13 +173,16 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 
 func (c *checkResponse) add(severity string, found audience.Diagnostics) {
 	for i := range found {
-		f := &found[i]
-		word := severity
-		if f.Note {
-			word = "note"
-		}
-		c.Findings = append(c.Findings, finding{Severity: word, Line: f.Line, Column: f.Column, Message: f.Message, Remedy: f.Remedy, Nearest: f.Nearest})
+		c.Findings = append(c.Findings, findingOf(severity, &found[i]))
 	}
+}
+
+// findingOf converts a diagnostic. The severity applies unless it is a note.
+func findingOf(severity string, d *audience.Diagnostic) finding {
+	if d.Note {
+		severity = "note"
+	}
+	return finding{Severity: severity, Line: d.Line, Column: d.Column, Message: d.Message, Remedy: d.Remedy, Nearest: d.Nearest}
 }
 
 // vocabulary returns the keywords of the definition language for the editor, as sorted pairs of word and

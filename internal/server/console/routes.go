@@ -36,6 +36,7 @@ func (con *Console) routeTable(ctx context.Context, mon *monitor) []route {
 		{"GET /console/audiences", auth.Read, web.Compressed(jsonHandler(mon.find))},
 		{"GET /console/definition", auth.Read, jsonHandler(con.definition)},
 		{"POST /console/check", auth.Read, jsonHandler(con.check)},
+		{"POST /console/recorded", auth.Read, jsonHandler(con.checkRecorded)},
 		{"GET /console/words", auth.Read, jsonHandler(vocabulary)},
 		{"GET /console/recipes", auth.Read, jsonHandler(listRecipes)},
 		{"GET /console/traits", auth.Read, jsonHandler(con.storedTraits)},

@@ -92,6 +92,7 @@ func pure() map[string][]string {
 		"actors/internal/keyindex":  {},
 		"internal/base/dotpath":     {},
 		"internal/base/percent":     {},
+		"internal/base/spelling":    {"golang.org/x/text"},
 		"internal/base/wallclock":   {},
 		"internal/wire/because":     {},
 		"internal/wire/sharedid":    {},

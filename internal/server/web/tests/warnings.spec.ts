@@ -25,7 +25,7 @@ test("an audience shows doctor's warnings about it, and no others", async ({ pag
   await expect.poll(state).toBe('running')
   publish({ type: 'identify', traits: { email: 'ann@example.com' } })
   publish({ event: 'Product Added' })
-  publish({ event: 'order_completed' })
+  for (let n = 0; n < 5; n++) publish({ event: 'order_completed' })
   for (const currency of ['EUR', '<b>']) publish({ event: 'Refund Issued', properties: { total: 80, currency } })
   await expect.poll(state).toBe('blocked')
 
@@ -33,7 +33,7 @@ test("an audience shows doctor's warnings about it, and no others", async ({ pag
   await page.goto(`${node.console}#/audiences/unpaid`)
   await expect(warnings).toHaveText([
     /^Destination reminder: blocked.*max_age of 1h expire unsent/,
-    /^Recent events: "order_completed" does not count as event Order Completed/,
+    /^Recent events: event Order Completed misses 5 of 5 events, such as "order_completed"/,
     /mixes currencies.*1 in "<B>", 1 in "EUR"/,
   ])
   await inspector(page)('warnings')

@@ -35,12 +35,19 @@ type nameAndPath struct {
 // recordedName is an entry of a [nameTable].
 type recordedName struct {
 	nameAndPath
-	nameKey, pathKey string
-	count            int
-	senders          senders
+	ofName, ofPath spelledText
+	count          int
+	senders        senders
 	// filters are those that mean it, and read values. They are known once dispatched is set.
 	filters    []*filterReading
 	dispatched bool
+}
+
+// spelledText is a name or a path with its keys, which every filter would otherwise compute again.
+type spelledText struct{ text, key, prefixKey string }
+
+func spelledTextOf(text string) spelledText {
+	return spelledText{text: text, key: spelling.NameKey(text), prefixKey: prefixKey(text)}
 }
 
 func nameOf(ev *Event, withPath bool) nameAndPath {
@@ -55,7 +62,7 @@ func nameOf(ev *Event, withPath bool) nameAndPath {
 
 func newRecordedName(n nameAndPath) *recordedName {
 	n.name, n.path = strings.Clone(n.name), strings.Clone(n.path)
-	return &recordedName{nameAndPath: n, nameKey: spelling.NameKey(n.name), pathKey: spelling.URLKey(n.path)}
+	return &recordedName{nameAndPath: n, ofName: spelledTextOf(n.name), ofPath: spelledTextOf(n.path)}
 }
 
 // add counts an event. If the table has no room, the entry that it returns is not retained.
@@ -159,22 +166,23 @@ func (f *filterReading) selects(n *recordedName) bool {
 
 // means reports whether a name, or a page's path, is a spelling of one of the filter's names.
 func (f *filterReading) means(n *recordedName) bool {
-	return f.spelled(n.name, n.nameKey) != "" || f.spelled(n.path, n.pathKey) != ""
+	return f.spelled(n.ofName) != "" || f.spelled(n.ofPath) != ""
 }
 
 // spelled returns a name or pattern that selects a text, if that is a spelling of one of the filter's names.
-func (f *filterReading) spelled(text, key string) string {
-	if key == "" {
+func (f *filterReading) spelled(recorded spelledText) string {
+	text := recorded.text
+	if recorded.key == "" {
 		return ""
 	}
 	for i, name := range f.match.Names {
 		if !isPattern(name) {
-			if f.keys[i] == key {
+			if f.keys[i] == recorded.key {
 				return text
 			}
 			continue
 		}
-		if !strings.HasPrefix(prefixKey(text), f.keys[i]) {
+		if !strings.HasPrefix(recorded.prefixKey, f.keys[i]) {
 			continue
 		}
 		if audience.NameCovers(name, text) {
@@ -207,8 +215,8 @@ func (f *filterReading) ownPaths(recorded []*recordedName) map[string]bool {
 	}
 	for _, n := range recorded {
 		if n.path != "" && !spelling.IsURL(n.name) {
-			so, seen := own[n.pathKey]
-			own[n.pathKey] = (so || !seen) && f.spelled(n.name, n.nameKey) != ""
+			so, seen := own[n.ofPath.key]
+			own[n.ofPath.key] = (so || !seen) && f.spelled(n.ofName) != ""
 		}
 	}
 	return own
@@ -224,7 +232,7 @@ func (f *filterReading) misreading(table *nameTable) *misreading {
 	var meant, others []*recordedName
 	for _, n := range recorded {
 		selected := f.selects(n)
-		unnamed := spelling.IsURL(n.name) && own[n.nameKey]
+		unnamed := spelling.IsURL(n.name) && own[n.ofName.key]
 		missed := !selected && (unnamed || f.means(n)) && !f.tellsApart(n.name)
 		t.count(selected, selected || missed, n.count)
 		if missed {
@@ -262,7 +270,7 @@ func (n *recordedName) shown(f *filterReading) string {
 
 // onlyByPath reports whether a page call has a name that the filter does not mean, but a path that it does.
 func (f *filterReading) onlyByPath(n *recordedName) bool {
-	return f.spelled(n.name, n.nameKey) == "" && f.spelled(n.path, n.pathKey) != ""
+	return f.spelled(n.ofName) == "" && f.spelled(n.ofPath) != ""
 }
 
 // listNames suggests adding the missed names, unless one of them would select other pages too.
@@ -272,7 +280,7 @@ func (f *filterReading) listNames(m *misreading, meant, others []*recordedName, 
 		if f.selects(n) || added.Has(n.name) {
 			continue
 		}
-		name := cmp.Or(f.spelled(n.name, n.nameKey), n.name)
+		name := cmp.Or(f.spelled(n.ofName), n.name)
 		selectsOthers := slices.ContainsFunc(others, func(other *recordedName) bool { return audience.NameCovers(name, other.name) })
 		if selectsOthers || len(added) == spellingsMax || isPattern(n.name) || (partial && f.onlyByPath(n)) {
 			return false
@@ -295,7 +303,7 @@ func (f *filterReading) selectByPath(m *misreading, meant, others []*recordedNam
 	}
 	paths := Names(slices.Clone(f.match.Names))
 	for _, n := range meant {
-		path := f.spelled(n.path, n.pathKey)
+		path := f.spelled(n.ofPath)
 		if !n.isProperty || path == "" || len(paths) > len(f.match.Names)+spellingsMax {
 			return false
 		}

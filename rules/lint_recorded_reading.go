@@ -148,7 +148,7 @@ func (b *readingBuilder) condition(c audience.Condition, at site) (known bool) {
 		b.compareWith(c, &c.Comparison, at, "the session's "+c.Path)
 	case *audience.AttributeRef:
 		b.compareWith(c, &c.Comparison, at, "the attribute "+c.Path)
-	case *audience.Membership, *audience.TimeOfDay, *audience.Bucket:
+	case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.User:
 	default:
 		return false
 	}

@@ -159,7 +159,7 @@ func TestEveryKindIsSighted(t *testing.T) {
 		}
 		audience.Walk(defs[0].When, func(c audience.Condition) {
 			switch c := c.(type) {
-			case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.AttributeRef:
+			case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.User, *audience.AttributeRef:
 				return
 			case *audience.SessionProperty:
 				if !strings.Contains(c.Path, ".") { // a property of the session, not of its entry

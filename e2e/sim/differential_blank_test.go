@@ -58,6 +58,17 @@ func drawVisits(seed uint64) *differentialCase {
 	return c
 }
 
+// withUneditedValues adds the same attributes and their audiences to every revision. An edit could make one true for
+// an empty history, and so admit the visitors who have not expired yet.
+func (c *differentialCase) withUneditedValues(seed uint64) *differentialCase {
+	first := c.revisions[1]
+	added := generate.New(seed, 29).Values(c.log[0].Time/millisecond).Extend(1, first)[len(first):]
+	for revision, defs := range c.revisions {
+		c.revisions[revision] = slices.Concat(defs, added)
+	}
+	return c
+}
+
 func signIn(user, visitor string) generate.Message {
 	payload, _ := json.Marshal(map[string]string{"type": "identify", "userId": user, "anonymousId": visitor}) // cannot fail
 	return generate.Message{Kind: subject.KindEvents, Payload: payload}
@@ -197,7 +208,7 @@ func TestDifferentialBlankVisitors(t *testing.T) {
 		c := drawVisits(seed)
 		switch seed % 5 {
 		case 1:
-			c = c.withValues(seed)
+			c = c.withUneditedValues(seed)
 		case 2:
 			c = c.withMeasurements(seed)
 		case 3:

@@ -109,7 +109,9 @@ func TestPropertySkippedUsers(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]int)
 	cases := propertyCases()
-	for _, seed := range cases[:1+len(cases)/4] { // each compiles ten revisions
+	// Each case compiles ten revisions. With too few, the rarest kind of user is missing.
+	const casesMin = 26
+	for _, seed := range cases[:min(len(cases), max(casesMin, 1+len(cases)/4))] {
 		c := drawManyEdits(seed)
 		sets := compileWithRetentions(t, c, seed)
 		cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}

@@ -45,6 +45,7 @@ type Named struct {
 	Properties []Property `json:"properties"`
 	Last       *Event     `json:"last" nullable:"false"`
 	Sampled    int        `json:"sampled,omitempty" doc:"events on which people and properties are based; they are estimates if this is less than count"`
+	SpellingOf string     `json:"spellingOf,omitempty" doc:"the most frequent spelling of the name, if that is another"`
 
 	seen   []place // every counted event
 	people map[membership.UserKey]struct{}
@@ -69,7 +70,8 @@ type Property struct {
 	// if there are more distinct numbers than Values holds.
 	Spread []float64 `json:"spread,omitempty"`
 	// Distinct is the number of distinct values seen, up to 100.
-	Distinct int `json:"distinct"`
+	Distinct int       `json:"distinct"`
+	Spelled  []Spelled `json:"spelled,omitempty" doc:"the texts that were sent in several spellings, at most 8"`
 
 	read    int
 	values  map[string]int
@@ -130,6 +132,7 @@ func (j *Journal) Catalog(ctx context.Context, from time.Time) (*Catalog, error)
 			c.Events = append(c.Events, *n)
 		}
 	}
+	c.linkSpellings()
 	c.fit()
 	c.Rejected, err = j.rejected(ctx)
 	return c, err
@@ -326,6 +329,7 @@ func (n *Named) finish(from, to int64, scale float64) {
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})
 		}
+		p.Spelled = p.spellings(float64(n.Count) / float64(n.Sampled))
 		if len(p.numbers) > 0 {
 			p.Least, p.Most = new(slices.Min(p.numbers)), new(slices.Max(p.numbers))
 		}

@@ -64,7 +64,9 @@ const numbers: Cases = {
   not_exists: [undefined, { exists: false }],
 }
 const fixedValues: Cases = {
-  ...numbers,
+  ...counts,
+  blank: [undefined, { blank: true }],
+  not_blank: [undefined, { blank: false }],
   contains: ['12', { contains: '12' }],
   not_contains: ['a, b', { not_contains: 'a, b' }],
   starts_with: ['true', { starts_with: 'true' }],

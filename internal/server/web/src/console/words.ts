@@ -127,7 +127,8 @@ export function needed(needs: string): string {
   return plainly(' ' + needs)
     .trim()
     .replace(/^is |\bis (?=at |greater |less )/g, '')
-    .replace(/^exists (true|false)/, (_, set: string) => (set === 'true' ? 'any value' : 'not set'))
+    .replace(/^exists (true|false)/, (_, set: string) => (set === 'true' ? 'any value' : 'missing'))
+    .replace(/^(not )?blank$/, (_, not?: string) => (not ? 'a value that is not empty' : 'not set'))
     .replace(/(?<=^| and )[a-z_]+(?= )/g, (operator) => operator.replaceAll('_', ' '))
     .replace(/\bin \[(.*?)\]/g, (_, list: string) => list.replace(/, ([^,]*)$/, ' or $1'))
 }

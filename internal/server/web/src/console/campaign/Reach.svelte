@@ -14,7 +14,7 @@
   const counted = new Latest<Forecast | undefined>()
 
   async function reachable({ address, consent, exclude }: Channel, signal: AbortSignal) {
-    const all: object[] = [{ trait: address.trait, exists: true }]
+    const all: object[] = [{ trait: address.trait, blank: false }]
     if (consent !== 'none') all.push(await grantedCondition(consent, signal))
     if (exclude) all.push({ audience: exclude, is: 'not_member' })
     return { audience: 'reach--all', when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }

@@ -108,7 +108,7 @@ export const orderId = (site: Site): string | undefined =>
   site.orders?.id ?? site.chosenOrderId ?? site.property(orderIds, 'ordered')
 
 /** Without this condition, a guest's entry would send nothing and use up the cap that they have after signing in. */
-export const hasAddress = (trait: string): Mapping => ({ trait, exists: true })
+export const hasAddress = (trait: string): Mapping => ({ trait, blank: false })
 
 /** Its window is that of the rule's own event. A longer one would only keep visitors from expiring. */
 const last = (property: string | undefined, of: string) => property && { last: property, of, within: '1d' }

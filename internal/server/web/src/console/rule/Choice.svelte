@@ -11,7 +11,7 @@
   import Names from './Names.svelte'
   import Often from './Often.svelte'
   import Property from './Property.svelte'
-  import { aggregates, filterKey, keyIn, type Slot } from './sentence'
+  import { aggregates, filterKey, keyIn, type Slot, users } from './sentence'
   import { periods } from './settings'
   import Sides from './Sides.svelte'
   import Span from './Span.svelte'
@@ -31,7 +31,7 @@
   const condition = $derived(isMapping(written) ? written : {})
   const titles: Record<string, string> = {
     names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
-    duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', more: 'Options',
+    duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', user: 'Known or anonymous', more: 'Options',
     factor: 'Quantity', aggregate: 'Calculation', period: 'Period', number: 'Number', field: 'Field name',
   }
 
@@ -162,6 +162,11 @@
     {#each [['all', 'all of these'], ['any', 'any of these'], ['none', 'none of these']] as [word, text] (word)}
       <button class="option" aria-pressed={slot.key === word} onclick={() => rename(word!)}>{text}</button>
     {/each}
+  {:else if slot.kind === 'user'}
+    {#each Object.entries(users) as [word, text] (word)}
+      <button class="option" aria-pressed={value === word} onclick={() => choose([...slot.path, 'user'], word)}>{text}</button>
+    {/each}
+    <p class="quiet">Known means that a message has given their user ID.</p>
   {:else if slot.kind === 'member'}
     {#each [['member', 'are in'], ['not_member', 'are not in']] as [word, text] (word)}
       <button class="option" aria-pressed={(value ?? 'member') === word} onclick={() => choose([...slot.path, 'is'], word)}>{text}</button>

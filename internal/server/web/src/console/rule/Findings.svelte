@@ -1,10 +1,12 @@
 <script lang="ts">
   import type { Draft, Finding } from './draft.svelte'
-  import { inWords } from './findings'
+  import { forBuilder } from './findings'
   import HistoryNote from './HistoryNote.svelte'
+  import { patch } from './patch'
+  import type { RecordedFinding } from './recorded'
 
   /** The errors, warnings and notes about one control. */
-  let { draft, findings }: { draft: Draft; findings: Finding[] } = $props()
+  let { draft, findings }: { draft: Draft; findings: RecordedFinding[] } = $props()
 
   function replace(f: Finding) {
     draft.edit((text) => {
@@ -19,9 +21,20 @@
 
 <div aria-live="polite">
   {#each findings as f, i (i)}
+    {@const { words, details } = forBuilder(f)}
     <div class="finding {f.severity}">
-      {#if f.gap || f.discards || f.history}<HistoryNote finding={f} />{:else}{inWords(f)}{/if}
+      {#if f.gap || f.discards || f.history}<HistoryNote finding={f} />{:else}{words}{/if}
       {#if f.nearest && f.line}<button class="button" onclick={() => replace(f)}>Replace with {f.nearest}</button>{/if}
+      {#if f.edit}
+        {@const { label, yaml } = f.edit}
+        <button class="button" onclick={() => draft.edit((text) => patch(text, yaml))}>{label}</button>
+      {/if}
+      {#if details && !(f.gap || f.discards || f.history)}
+        <details>
+          <summary>Technical details</summary>
+          <p>{details}</p>
+        </details>
+      {/if}
     </div>
   {/each}
 </div>
@@ -45,5 +58,14 @@
   button {
     height: 26px;
     color: var(--ink);
+  }
+  details {
+    color: var(--ink-2);
+    font-size: 12px;
+  }
+  summary {
+    width: fit-content;
+    line-height: 24px;
+    cursor: pointer;
   }
 </style>

@@ -17,10 +17,14 @@
   let typed = $state('')
   let marked = $state(0)
   const text = $derived(typed.trim())
-  const found = $derived(catalog.called(call).filter((s) => s.name!.toLowerCase().includes(text.toLowerCase())).slice(0, most))
+  const spellings = $derived(catalog.spellings(call))
+  const found = $derived([...spellings].filter(([, all]) => all.some((s) => s.name!.toLowerCase().includes(text.toLowerCase()))).slice(0, most))
   const unseen = $derived(text !== '' && !catalog.of(call, text))
-  const options = $derived([...found.map((s) => s.name!), ...(unseen ? [text] : [])])
+  const options = $derived([...found.map(([name]) => name), ...(unseen ? [text] : [])])
   const properties = $derived(catalog.of(call, options[marked])?.properties)
+
+  const spelled = (name: string) => spellings.get(name)?.map((s) => s.name!) ?? [name]
+  const total = (name: string) => (spellings.get(name) ?? []).reduce((sum, s) => sum + s.count, 0)
 
   const take = (names: string[]) => {
     const to = names.length === 1 ? names[0] : names
@@ -34,7 +38,7 @@
       document.getElementById(`name-${marked}`)?.scrollIntoView({ block: 'nearest' })
     } else if (e.key === 'Enter' && options[marked]) {
       e.preventDefault()
-      take([options[marked]!])
+      take(spelled(options[marked]!))
     }
   }
 </script>
@@ -57,10 +61,11 @@
     <ul id="names" role="listbox" aria-label="Recently seen names">
       {#each options as name, i (name)}
         <!-- svelte-ignore a11y_click_events_have_key_events -->
-        <li role="option" id="name-{i}" aria-selected={chosen.includes(name)} class:marked={marked === i} onmouseenter={() => (marked = i)} onclick={() => take([name])}>
+        <li role="option" id="name-{i}" aria-selected={chosen.includes(name)} class:marked={marked === i} onmouseenter={() => (marked = i)} onclick={() => take(spelled(name))}>
           <span class="one-line">{name}</span>
+          {#if spelled(name).length > 1}<span class="quiet" title={spelled(name).join(', ')}>{spelled(name).length} spellings</span>{/if}
           <span class="curve"><Curve values={catalog.of(call, name)?.curve ?? []} plain /></span>
-          <span class="quiet">{unseen && i === options.length - 1 ? 'not seen yet' : (catalog.estimated ? '≈ ' : '') + number(catalog.of(call, name)?.count ?? 0)}</span>
+          <span class="quiet">{unseen && i === options.length - 1 ? 'not seen yet' : (catalog.estimated ? '≈ ' : '') + number(total(name))}</span>
         </li>
       {/each}
     </ul>
@@ -74,9 +79,10 @@
     {/if}
   </div>
   {#if options.length === 0}<p class="quiet">{!catalog.loaded ? 'Loading recent names…' : catalog.entity ? `No recent matches among the events that ${catalog.entity.entity} receives. Type the full name.` : catalog.seen.length ? 'No recent matches. Type the full name.' : 'No events received yet. Type a name.'}</p>{/if}
+  {#if found.some(([name]) => spelled(name).length > 1 && spelled(name).includes(text))}<button class="option" onclick={() => take([text])}>only the spelling {text}</button>{/if}
   {#if beginWith && text.startsWith('/')}<button class="option" onclick={() => beginWith(text)}>path begins with {text}</button>{/if}
   {#if chosen.length && options[marked] && !chosen.includes(options[marked]!)}
-    <button class="option" onclick={() => take([...chosen, options[marked]!])}>{chosen.join(', ')} or {options[marked]}</button>
+    <button class="option" onclick={() => take([...new Set([...chosen, ...spelled(options[marked]!)])])}>{chosen.join(', ')} or {options[marked]}</button>
   {/if}
 </div>
 

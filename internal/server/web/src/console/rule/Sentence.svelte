@@ -3,13 +3,14 @@
   import { nouns } from '../nouns'
   import { isNotInVisit } from './cart'
   import { catalog } from './catalog.svelte'
-  import { additions, carriedValue, conditionChips, entityChips, firstChips, settingChips, valueChips } from './chips'
+  import { additions, carriedValue, conditionChips, entityChips, firstChips, settingChips, userChips, valueChips } from './chips'
   import Choice from './Choice.svelte'
   import type { Draft } from './draft.svelte'
   import FieldName from './FieldName.svelte'
   import { nearestPath } from './findings'
   import Findings from './Findings.svelte'
   import { factorsOf, isFactor, product } from './product'
+  import { compareWithRecorded, type RecordedFinding } from './recorded'
   import Scope from './Scope.svelte'
   import { isBlank, type Line, sentence, type Slot } from './sentence'
   import { allLines, isPublic, settings, unshown } from './settings'
@@ -30,12 +31,19 @@
   const empty = $derived((draft.isAttribute ? last.rest : last.lines).length === 0)
   const share = $derived(draft.forecast ? draft.forecast.of / draft.forecast.done : 1)
   const yamlOnly = $derived(unshown(draft.doc))
-  const conditions = $derived({ ...(draft.scope ? entityChips : {}), ...conditionChips })
+  const conditions = $derived(draft.scope ? { ...entityChips, ...conditionChips } : { ...conditionChips, ...userChips })
   const unset = $derived(settingChips.filter(([, key]) => !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
   const places = $derived([...last.lines, ...last.rest].map((line) => line.path))
 
+  const valid = $derived(draft.checked?.changes !== undefined)
+  let recorded = $state.raw<RecordedFinding[]>([])
+  $effect(() => {
+    recorded = [] // each edit is of the whole earlier text
+    if (valid) return compareWithRecorded(draft.text, (findings) => (recorded = findings))
+  })
+
   /** The findings about a line, or without one the others. A blank explains its line's errors, but not a warning, with which the draft can be applied. */
-  const findingsOf = (line?: Line) => (draft.checked?.findings ?? []).filter((f) => nearestPath(places, f) === line?.path && !(f.severity === 'error' && line?.parts.some(isBlank)))
+  const findingsOf = (line?: Line) => [...(draft.checked?.findings ?? []), ...recorded].filter((f) => nearestPath(places, f) === line?.path && !(f.severity === 'error' && line?.parts.some(isBlank)))
 
   const id = (path: Path) => path.join('.')
   const people = (line: Line) => (line.order === undefined ? undefined : draft.forecast?.conditions[line.order])

@@ -1,20 +1,23 @@
 <script lang="ts">
   import { onMount } from 'svelte'
   import type { Property } from '../catalog'
+  import { number } from '../words'
   import { type Properties, values } from './catalog.svelte'
-  import { addFilter, formatOperand, isEditable, isNumeric, needsYaml, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, suggestions, takesDuration, takesList } from './comparison'
+  import { addFilter, advisable, comparesText, formatOperand, isEditable, isNumeric, isTypable, needsYaml, operatorsFor, operatorsOf, parseOperand, setBeside, setOperator, subjectOf, suggestions, takesDay, takesDuration, takesList, testsPresence } from './comparison'
+  import { dayOf, dayOperand, isDated } from './dates'
   import type { Draft } from './draft.svelte'
   import Duration from './Duration.svelte'
   import Picker from './Picker.svelte'
-  import { filterKey, operators, type Slot } from './sentence'
+  import { compared, filterKey, operators, presence, type Slot } from './sentence'
   import Sides from './Sides.svelte'
+  import { setSuggested, type Suggestion, withSpellings } from './spellings'
   import { storedValues } from './stored'
   import { type Mapping, plain, remove, set } from './text'
 
   /** What a property, a trait or a sum must be: an operator and what it is compared with. */
   let { draft, slot, condition, properties, done }: { draft: Draft; slot: Slot; condition: Mapping; properties: Properties; done: (next?: string) => void } = $props()
 
-  const notExists = 'not_exists' // the menu entry for exists: false
+  const opposite = 'not_' // begins the menu entries for exists: false and blank: false
 
   // In where: the operators stand below the property, in changed below from or to; elsewhere in the condition itself.
   const fresh = $derived(slot.filters !== undefined && slot.property === undefined)
@@ -23,17 +26,22 @@
   const path = $derived(inWhere ? [...slot.path, slot.filters!, slot.property!] : inChange ? [...slot.path, slot.key] : slot.path)
   const given = $derived(operatorsOf(plain(draft.doc, path)))
   const yamlOnly = $derived(needsYaml(plain(draft.doc, path)))
-  const op = $derived(Object.keys(given)[0] ?? 'eq')
-  const operand = $derived(given[op])
-  const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && operatorsFor(inWhere ? {} : condition).includes(o))))
   const property = $derived(slot.property ?? String(condition[subjectOf(condition) ?? ''] ?? ''))
   let stored = $state.raw<Property>()
   let loading = $state(false)
   const seen = $derived(properties.get(property) ?? stored)
+  const accepted = $derived(operatorsFor(inWhere ? {} : condition))
+  const dated = $derived(seen !== undefined && accepted.includes('after') && isDated(seen))
+  let shown = $state('') // the operator in the form, if there are several
+  const op = $derived(shown in given ? shown : (Object.keys(given)[0] ?? (dated ? 'after' : 'eq')))
+  const operand = $derived(given[op])
+  const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && advisable(accepted, dated).includes(o))))
+  const otherBound = $derived(op === 'after' ? 'before' : 'after')
+  const ci = $derived(plain(draft.doc, [...path, 'ci']))
   // A sum or a distinct count is a number, whatever the type of its property.
   const kind = $derived(inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
   /** Seen values that can be the operand. */
-  const choices = $derived(kind === seen?.kind ? suggestions(op, (seen?.values ?? []).map((v) => v.value)) : [])
+  const choices = $derived(kind === seen?.kind && !dated ? withSpellings(op, suggestions(op, (seen?.values ?? []).map((v) => v.value)), seen) : [])
   let typed = $state('')
   /** The text as typed, such as "1.50" or "a,", for as long as it means the operand. */
   const text = $derived(formatOperand(parseOperand(typed, op, kind)) === formatOperand(operand) ? typed : formatOperand(operand))
@@ -56,18 +64,31 @@
     return () => ended.abort()
   })
 
-  const put = (to: string, value: unknown) => draft.edit((t) => setOperator(t, path, op, to, value))
-
-  function change(to: string) {
-    if (to === 'exists' || to === notExists) put('exists', to === 'exists')
-    else if (takesDuration(to)) put(to, takesDuration(op) ? operand : '7d')
-    else put(to, parseOperand(op === 'exists' || takesDuration(op) ? '' : text, to, kind, operand))
+  function put(to: string, value: unknown) {
+    draft.edit((t) => setOperator(t, path, op, to, value))
+    shown = to
   }
 
-  function pick(value: unknown) {
-    if (takesList(op)) return put(op, [...new Set([operand ?? [], value].flat())])
-    put(op === 'exists' ? 'eq' : op, value)
-    done()
+  function change(to: string) {
+    const affirmed = to.replace(opposite, '')
+    const day = takesDay(op) ? dayOf(op, operand) : undefined
+    if (testsPresence(affirmed)) put(affirmed, to === affirmed)
+    else if (takesDuration(to)) put(to, takesDuration(op) ? operand : '7d')
+    else if (dated && takesDay(to)) put(to, dayOperand(to, day ?? (/^\d{4}-\d\d-\d\d/.exec(text)?.[0] ?? '')))
+    else if (takesList(to) && Array.isArray(operand)) put(to, operand)
+    else put(to, parseOperand(testsPresence(op) || takesDuration(op) ? '' : text, to, kind, operand))
+  }
+
+  function pick(choice: Suggestion) {
+    const earlier = takesList(op) ? [operand ?? []].flat() : undefined
+    draft.edit((t) => setSuggested(t, path, op, testsPresence(op) ? 'eq' : op, choice, earlier))
+    if (!earlier) done()
+  }
+
+  function addBound() {
+    const bound = otherBound
+    draft.edit((t) => setBeside(t, path, bound, ''))
+    shown = bound
   }
 
   function takeAway() {
@@ -95,18 +116,34 @@
   >
     <b>{property}</b>
     {#if !yamlOnly && isEditable(op, operand)}
-      <select aria-label="Comparison" value={op === 'exists' && operand === false ? notExists : op} onchange={(e) => change(e.currentTarget.value)}>
+      <select aria-label="Comparison" value={testsPresence(op) && operand === false ? opposite + op : op} onchange={(e) => change(e.currentTarget.value)}>
         {#each offered as word (word)}
-          <option value={word}>{operators[word]}</option>
-          {#if word === 'exists'}<option value={notExists}>is not set</option>{/if}
+          {#if testsPresence(word)}
+            {#each word === 'blank' ? [false, true] : [true, false] as is (is)}<option value={is ? word : opposite + word}>{presence(word, is)}</option>{/each}
+          {:else}<option value={word}>{operators[word]}</option>{/if}
         {/each}
       </select>
       {#if takesDuration(op)}
         <Duration value={operand} put={(to) => put(op, to)} />
-      {:else if op !== 'exists'}
+      {:else if dated && takesDay(op) && dayOf(op, operand) !== undefined}
+        <input type="date" aria-label="Day" max="9999-12-31" value={dayOf(op, operand)} oninput={(e) => e.currentTarget.value && put(op, dayOperand(op, e.currentTarget.value))} /> <span class="quiet">UTC</span>
+      {:else if Array.isArray(operand) && !isTypable(operand)}
+        {#each operand as item, i (i)}<button type="button" class="button item" aria-label="Remove “{item}”" onclick={() => put(op, operand.filter((_, at) => at !== i))}>“{item}” ×</button>{/each}
+      {:else if !testsPresence(op)}
         <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind, operand))} autocomplete="off" spellcheck="false" />
         <datalist id="seen">{#each seen?.values ?? [] as { value }, i (i)}<option value={String(value)}></option>{/each}</datalist>
       {/if}
+      {#if comparesText(op) && accepted.includes('contains') && (kind === 'text' || kind === 'list' || ci !== undefined)}
+        <select aria-label="Spelling" value={String(ci ?? '')} onchange={(e) => draft.edit((t) => setBeside(t, path, 'ci', e.currentTarget.value === 'true'))} disabled={operand === undefined}>
+          {#if ci === undefined}<option value="">as typed</option>{/if}
+          <option value="true">ignoring case</option>
+          <option value="false">only this spelling</option>
+        </select>
+      {/if}
+      {#each Object.keys(given).filter((other) => other !== op) as other (other)}
+        <button type="button" class="button" onclick={() => (shown = other)}>and {compared({ [other]: given[other] })}</button>
+      {/each}
+      {#if dated && takesDay(op) && operand && !(otherBound in given)}<button type="button" class="button" onclick={addBound}>{op === 'after' ? 'Add an end' : 'Add a start'}</button>{/if}
     {:else}
       <span>Edit this comparison in the YAML.</span>
     {/if}
@@ -115,7 +152,9 @@
     {#if choices.length && !yamlOnly && isEditable(op, operand)}
       <p class="quiet" role="group" aria-label="Suggested values">
         Suggested values:
-        {#each choices as value, i (i)}<button type="button" class="button" onclick={() => pick(value)}><span class="one-line">{String(value)}</span></button>{/each}
+        {#each choices as choice, i (i)}
+          <button type="button" class="button" class:spelled={choice.count} title={choice.count ? choice.spellings.map((s) => `“${s}”`).join(', ') : undefined} onclick={() => pick(choice)}><span class="one-line">{String(choice.spellings[0])}</span>{#if choice.count}{' '}<span class="quiet">{choice.spellings.length} spellings, seen {number(choice.count)} times</span>{/if}</button>
+        {/each}
       </p>
     {:else if seen}<p class="quiet">Values seen: {values(seen)}</p>
     {:else if loading}<p class="quiet" aria-busy="true">Looking for values…</p>{/if}
@@ -137,5 +176,11 @@
     max-width: 200px;
     height: 26px;
     color: var(--ink);
+  }
+  p .spelled {
+    max-width: 360px;
+  }
+  .item {
+    white-space: pre;
   }
 </style>

@@ -38,6 +38,13 @@ class Catalog {
     return this.seen.filter((n) => n.name && n.type === (call === 'event' ? 'track' : call) && (!this.entity || copies(this.entity, n.name)))
   }
 
+  /** A call's events by the most frequent spelling of their name. */
+  spellings(call: string): Map<string, Named[]> {
+    const groups = new Map<string, Named[]>()
+    for (const n of this.called(call)) groups.set(n.spellingOf ?? n.name!, [...(groups.get(n.spellingOf ?? n.name!) ?? []), n])
+    return new Map([...groups.values()].map((all) => [all[0]!.name!, all]))
+  }
+
   /** The names of traits, or of a call's events. */
   names(kind: string): string[] {
     return kind === 'trait' ? [...this.traits.keys()] : this.called(kind).map((n) => n.name!)

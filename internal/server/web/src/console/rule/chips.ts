@@ -29,6 +29,12 @@ export const entityChips: Record<string, unknown> = {
   'number of active users': { distinct: 'context.actor', of: '', within: '7d', gte: 3 },
 }
 
+/** The conditions that an entity's audience does not offer. */
+export const userChips: Record<string, unknown> = {
+  'is a known user': { user: 'known' },
+  'is an anonymous visitor': { user: 'anonymous' },
+}
+
 /** The conditions that an empty rule offers without opening the menu. */
 export const firstChips = ['performed an event', 'viewed a page', 'has a trait']
 

@@ -9,8 +9,9 @@ const relative = ['within_last', 'within_next', 'more_than_ago']
 
 const forCounts = ['eq', 'neq', 'in', 'not_in', ...numeric]
 const forNumbers = [...forCounts, 'exists']
-const forFixedValues = [...forNumbers, ...textual, 'includes', 'includes_any', 'includes_all']
+const forFixedValues = [...forNumbers, 'blank', ...textual, 'includes', 'includes_any', 'includes_all']
 const all = [...forFixedValues, ...relative]
+const forDates = ['after', 'before', ...relative, 'blank']
 
 const subjects = [
   'trait',
@@ -31,6 +32,19 @@ const sessionNumbers = ['events', 'pages', 'number', 'duration', 'age', 'idle']
 export const isNumeric = (op: string): boolean => numeric.includes(op)
 export const takesList = (op: string): boolean => lists.includes(op)
 export const takesDuration = (op: string): boolean => relative.includes(op)
+export const takesDay = (op: string): boolean => op === 'before' || op === 'after'
+export const testsPresence = (op: string): boolean => op === 'exists' || op === 'blank'
+export const comparesText = (op: string): boolean =>
+  !testsPresence(op) && !takesDay(op) && !takesDuration(op) && !isNumeric(op)
+
+/**
+ * Returns those of the accepted operators that a menu offers. The others invite mistakes: `exists` takes an empty
+ * text for a value, and ordering compares dates as text.
+ */
+export function advisable(accepted: string[], dated: boolean): string[] {
+  if (dated && accepted.includes('after')) return accepted.filter((op) => forDates.includes(op))
+  return accepted.filter((op) => op !== 'exists' || !accepted.includes('blank'))
+}
 
 /** Returns the key that names what a condition compares, such as `trait` or `sum`. */
 export const subjectOf = (condition: Mapping): string | undefined => subjects.find((key) => key in condition)
@@ -64,13 +78,15 @@ export function operatorsOf(comparison: unknown): Mapping {
   return Object.fromEntries(Object.entries(comparison).filter(([key]) => key === 'ref' || all.includes(key)))
 }
 
-/** Reports whether a text field can show an operand and read it back unchanged. */
+/** Reports whether the controls can show an operand and read it back unchanged. */
 export function isEditable(op: string, operand: unknown): boolean {
   const rounded = (item: unknown) => Number.isInteger(item) && !Number.isSafeInteger(item)
-  if (op === 'ref' || isMapping(operand) || rounded(operand)) return false
-  const fits = (item: unknown) => !isMapping(item) && !rounded(item) && /^[^,\s]([^,]*[^,\s])?$/.test(String(item))
-  return !Array.isArray(operand) || operand.every(fits)
+  return op !== 'ref' && [operand].flat().every((item) => !isMapping(item) && !rounded(item))
 }
+
+/** Reports whether a text field can show the items of a list, separated by commas, and read them back unchanged. */
+export const isTypable = (items: unknown[]): boolean =>
+  items.every((item) => /^[^,\s]([^,]*[^,\s])?$/.test(String(item)))
 
 /** Reports whether a comparison has a key that the controls cannot show and that changes how its operands are read. */
 export function needsYaml(comparison: unknown): boolean {
@@ -80,11 +96,14 @@ export function needsYaml(comparison: unknown): boolean {
 /** Returns the operands that some seen values suggest: the values, the members of lists, or the sections of paths. */
 export function suggestions(op: string, seen: unknown[]): unknown[] {
   let found: unknown[] = []
-  if (['eq', 'neq', 'in', 'not_in', 'exists', 'contains', 'not_contains', 'ends_with'].includes(op)) found = seen
+  if (['eq', 'neq', 'in', 'not_in', 'contains', 'not_contains', 'ends_with'].includes(op) || testsPresence(op))
+    found = seen
   else if (op.startsWith('includes')) found = seen.flat()
   else if (op === 'starts_with') found = seen.map((v) => /^\/[^/]+\//.exec(String(v))?.[0] ?? v)
   const fits = (v: unknown) =>
-    (textual.includes(op) ? typeof v === 'string' : typeof v !== 'object') && isEditable('in', [v])
+    (textual.includes(op) ? typeof v === 'string' : typeof v !== 'object') &&
+    isEditable(op, v) &&
+    String(v).trim() !== ''
   return [...new Set(found.filter(fits))].slice(0, 8)
 }
 
@@ -121,6 +140,13 @@ export function setOperator(yaml: string, path: Path, from: string, to: string, 
   return set(rename(yaml, path, from, to), [...path, to], operand)
 }
 
+/** Sets a key beside the operators of the comparison at path, which may be written as a bare value. */
+export function setBeside(yaml: string, path: Path, key: string, value: unknown): string {
+  const comparison = plain(read(yaml), path)
+  if (isMapping(comparison)) return set(yaml, [...path, key], value)
+  return set(yaml, path, { ...operatorsOf(comparison), [key]: value })
+}
+
 /** Reports whether a filter can be added to a condition, which a CEL expression in `where` rules out. */
 export const acceptsFilter = ({ where }: Mapping): boolean => !where || (isMapping(where) && !('cel' in where))
 
@@ -131,7 +157,7 @@ export type Filters = 'where' | 'some'
 export function addFilter(yaml: string, path: Path, property: string, key: Filters = 'where'): string {
   const filters = plain(read(yaml), [...path, key])
   if (!isMapping(filters) || Object.keys(filters).length === 0) {
-    return set(yaml, [...path, key], { [property]: { exists: true } })
+    return set(yaml, [...path, key], { [property]: { blank: false } })
   }
-  return Object.hasOwn(filters, property) ? yaml : set(yaml, [...path, key, property], { exists: true })
+  return Object.hasOwn(filters, property) ? yaml : set(yaml, [...path, key, property], { blank: false })
 }

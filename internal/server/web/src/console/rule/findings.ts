@@ -4,17 +4,24 @@ import { isMap, isNode, isScalar, isSeq } from 'yaml'
 import { sentence } from '../words'
 import { cartEventsOf, isCartContents } from './cart'
 import type { Finding } from './draft.svelte'
+import type { RecordedFinding } from './recorded'
 import { isMapping, type Path, plain, read } from './text'
 
 /** The node's findings name YAML keys. These replacements name the console's controls, in this order. */
 const rewordings: [RegExp, string][] = [
   [/^carried data is stored.*/s, ''],
+  [/^.*\neach costs NATS memory.*/s, ''],
   [/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 '],
   [/^without within.* the (\S+), which ends (\S+).*/s, 'this resets $2 after the $1’s last event\nset a time window'],
   [/^hold_for is (\S+), .* at most (\S+):.*/s, 'this matches for only $2\nset a time window longer than the $1 delay'],
   [/^field ("\w+") covers only.*/s, '$1 is empty after a visit\ngive it a time window, such as 1 day'],
   [/^this covers only the open.*/s, 'this excludes people only during their visit\nset a longer time window'],
-  [/^.*true for users without any history.*/s, 'every new visitor would enter\nadd an event or a trait that they need'],
+  [
+    /^.*true for (users|guests) without any history.*/s,
+    'every new visitor would enter\nadd an event or a trait that they need',
+  ],
+  [/^write \{user: known\}$/m, 'replace it with the condition “is a known user”'],
+  [/^write \{user: anonymous\}$/m, 'replace it with the condition “is an anonymous visitor”'],
   [/write lasts: beside.*|to keep it true, write lasts.*/, 'select “Set how long it matches” in the ⋯ menu'],
   [/write within: beside the sequence.*/, 'set a time window for the whole sequence in the ⋯ menu'],
   [/^numbers are IEEE.*/, 'this number is too long to compare exactly'],
@@ -32,11 +39,30 @@ const rewordings: [RegExp, string][] = [
   [/^remove from_pages.*/m, 'in the audience, select “Ignore traits set by browsers” in the ⋯ menu'],
 ]
 
-/** Returns a message and its remedy as plain sentences, or '' for a note that asks for no action. */
-export function inWords({ message, remedy = '' }: Pick<Finding, 'message' | 'remedy'>): string {
+type Said = Pick<Finding, 'message' | 'remedy'>
+
+function reworded({ message, remedy = '' }: Said): [problem: string, advice: string] {
   const text = rewordings.reduce((text, [from, to]) => text.replace(from, to), `${message}\n${remedy}`)
   const [problem, ...advice] = text.split('\n')
-  return `${sentence(problem)} ${sentence(advice.join('\n'))}`.trim()
+  return [sentence(problem), sentence(advice.join('\n'))]
+}
+
+/** Returns a message and its remedy as plain sentences, or '' for a note that asks for no action. */
+export const inWords = (finding: Said): string => reworded(finding).join(' ').trim()
+
+/** Matches advice to write YAML, or to run a command. */
+const technical = /[{`]|\b[a-z]+_[a-z_]+:|\b(?:add|write|set|with|use|or)(?: the)? [a-z]+:/i
+
+/** Returns what the builder says of a finding, and the technical advice that it keeps one step below. */
+export function forBuilder(finding: RecordedFinding): { words: string; details?: string } {
+  const [problem, advice] = reworded(finding)
+  if (finding.problem && finding.problem !== finding.message) {
+    const exact = /\bci: false/.test(advice) ? 'If only this spelling is meant, select “only this spelling”.' : ''
+    const words = [`${finding.problem}.`, sentence(finding.edit?.history), exact].filter(Boolean).join(' ')
+    return { words, details: `${problem} ${advice}` }
+  }
+  const hidden = finding.severity !== 'error' && technical.test(advice)
+  return hidden ? { words: problem, details: advice } : { words: `${problem} ${advice}`.trim() }
 }
 
 /** Returns the path of the value at which a finding points. It is empty for the definition as a whole. */

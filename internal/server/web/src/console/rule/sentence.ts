@@ -1,12 +1,13 @@
 import { type Document, stringify } from 'yaml'
 import { cartEventsOf, isCartContents, isNotInVisit } from './cart'
 import type { Filters } from './comparison'
+import { dayOf } from './dates'
 import { factorsOf } from './product'
 import { isMapping, type Path, plain } from './text'
 
 /** A rule as a sentence, whose words know where in the YAML they stand. */
 
-export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'period' | 'number' | 'field' | 'more'
+export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'user' | 'period' | 'number' | 'field' | 'more'
 
 /** A word that can be changed. Path is that of the mapping it stands in. */
 export interface Slot {
@@ -35,6 +36,7 @@ const groups = ['all', 'any', 'none']
 export const aggregates: Record<string, string> = { sum: 'sum of', avg: 'average', min: 'minimum', max: 'maximum', distinct: 'distinct count of', first: 'first', last: 'last' }
 const calls: Record<string, string> = { event: 'performed', page: 'viewed the page', screen: 'viewed the screen', type: 'sent a call of type' }
 const subjects: Record<string, string> = { trait: 'trait', session: 'session property', context: 'latest context field', attribute: 'attribute' }
+export const users: Record<string, string> = { known: 'known users', anonymous: 'anonymous visitors' }
 const eventKeys = ['where', 'within', 'since']
 
 /** What stands between the first condition and the last. */
@@ -99,6 +101,8 @@ class Writer {
       const start = [`have ${subject === 'attribute' ? 'an' : 'a'} ${subjects[subject]}`, slot('property', String(c[subject] || '…'), path, subject)]
       if (isMapping(c.some) && hasOnly(c, subject, 'some', 'count')) line([...start, 'with', slot('count', items(c.count), path, 'count'), ...filters(c, 'some', path)], ['some'])
       else line([...start, 'that', slot('value', compared(without(c, subject)), path, '')])
+    } else if (hasOnly(c, 'user') && Object.hasOwn(users, String(c.user))) {
+      line(['are', slot('user', users[String(c.user)]!, path, 'user')])
     } else if ('audience' in c && hasOnly(c, 'audience', 'is')) {
       line([slot('member', c.is === 'not_member' ? 'are not in' : 'are in', path, 'is'), slot('audience', String(c.audience || '…'), path, 'audience')])
     } else {
@@ -267,24 +271,32 @@ export function span(v: unknown): string {
 
 export const operators: Record<string, string> = {
   eq: 'is', neq: 'is not', in: 'is one of', not_in: 'is none of', gte: 'is at least', gt: 'is greater than', lte: 'is at most', lt: 'is less than', between: 'is between',
-  contains: 'contains', not_contains: 'does not contain', starts_with: 'starts with', ends_with: 'ends with', matches: 'matches', exists: 'is set',
+  contains: 'contains', not_contains: 'does not contain', starts_with: 'starts with', ends_with: 'ends with', matches: 'matches', blank: 'is not set', exists: 'is present',
   before: 'is before', after: 'is after', within_last: 'is within the last', within_next: 'is within the next', more_than_ago: 'is more than … ago', includes: 'includes', includes_any: 'includes one of', includes_all: 'includes all of',
 }
 
 /** What a value must be, as it follows on its name. */
 export function compared(v: unknown): string {
-  if (Array.isArray(v)) return 'is ' + listed(v.map(String), 'or')
+  if (Array.isArray(v)) return 'is ' + listed(v.map(shown), 'or')
   if (v === null || v === undefined) return '…'
   if (typeof v !== 'object') return `is ${String(v)}`
-  const { some, count, version, yearly, tz, ...rest } = v as Plain
+  const { some, count, version, yearly, tz, ci, ...rest } = v as Plain
   if (some !== undefined) return rows(some, count)
   const words = Object.entries(rest).map(([op, operand]) => {
     const text = operator(op, operand)
     if (!yearly) return op.startsWith('within_') || op === 'more_than_ago' ? text + zone(tz) : text
     return op.startsWith('within_') ? text.replace(/^is/, 'has an anniversary') + zone(tz) : text
   })
-  return (words.join(' and ') || '…') + (version ? ' as a version' : '')
+  return (words.join(' and ') || '…') + (version ? ' as a version' : '') + (ci === undefined ? '' : ci ? ', ignoring case' : ', in only this spelling')
 }
+
+export function presence(op: string, is: unknown): string {
+  if (op === 'blank') return is === false ? 'is set' : 'is not set'
+  return is === false ? 'is missing' : 'is present'
+}
+
+/** Quotes a text whose outer spaces would not show. */
+const shown = (v: unknown): string => (typeof v === 'string' && v !== v.trim() ? `“${v}”` : String(v))
 
 /** Describes `some` and the `count` beside it. */
 function rows(fields: unknown, count: unknown): string {
@@ -295,10 +307,11 @@ function rows(fields: unknown, count: unknown): string {
 }
 
 function operator(op: string, v: unknown): string {
-  if (op === 'exists') return v === false ? 'is not set' : 'is set'
+  if (op === 'exists' || op === 'blank') return presence(op, v)
+  if ((op === 'before' || op === 'after') && typeof v === 'string') return `${operators[op]} ${(dayOf(op, v) ?? v) || '…'}`
   if (op === 'ref') return `is the same as ${String(v)}`
-  if (op === 'in' && Array.isArray(v)) return 'is ' + listed(v.map(String), 'or')
-  const text = Array.isArray(v) ? listed(v.map(String), op === 'between' || op === 'includes_all' ? 'and' : 'or') : v && typeof v === 'object' ? compared(v) : String(v ?? '…')
+  if (op === 'in' && Array.isArray(v)) return 'is ' + listed(v.map(shown), 'or')
+  const text = Array.isArray(v) ? listed(v.map(shown), op === 'between' || op === 'includes_all' ? 'and' : 'or') : v && typeof v === 'object' ? compared(v) : String(v ?? '…')
   if (op === 'starts_with' && v === '') return `${operators[op]} …`
   if (op === 'more_than_ago') return `is more than ${span(v)} ago`
   if (op === 'within_last') return `is within the last ${span(v)}`

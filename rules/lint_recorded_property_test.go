@@ -12,7 +12,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -85,21 +84,28 @@ func (s *untidyShop) message(user int, at time.Time) {
 	}
 }
 
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // runOn returns the members after a log, and the definition's findings.
 func runOn(t *testing.T, d *audience.Definition, log []string) ([]membership.UserKey, audience.Diagnostics) {
 	t.Helper()
 	set, err := rules.Compile(1, []audience.Versioned{{Definition: d, Version: 1}})
-	testutil.Must(t, err)
+	noError(t, err)
 	members := make(map[membership.UserKey]bool)
 	run := dryrun.New(set, session.Config{Idle: 1_800_000}, func(p *membership.Published) { members[p.Key] = p.Kind == membership.Entered })
 	s := set.Sightings([]*audience.Definition{d})
 	for i, line := range log {
 		m, err := dryrun.ReadLine([]byte(line), set.Placeholders())
-		testutil.Must(t, err)
+		noError(t, err)
 		m.Seq = uint64(i + 1)
-		testutil.Must(t, run.Apply(m))
+		noError(t, run.Apply(m))
 		ev, err := set.DecodeEvent(m.Body, m.Encoding)
-		testutil.Must(t, err)
+		noError(t, err)
 		s.Event(ev, run.Now())
 	}
 	maps.DeleteFunc(members, func(_ membership.UserKey, in bool) bool { return !in })
@@ -120,7 +126,7 @@ func TestSuggestedEditsGiveThePersonsMembersAndEndTheFindings(t *testing.T) {
 		parse := func(side func([]string) string) *audience.Definition {
 			when := fmt.Sprintf(form, side(strings.Split(first, " | ")), side(strings.Split(second, " | ")))
 			defs, err := rules.Parse("a.yaml", []byte("audience: a\neveryone: true\nwhen: "+when))
-			testutil.Must(t, err)
+			noError(t, err)
 			return defs[0]
 		}
 		d := parse(func(sides []string) string { return sides[0] })
@@ -133,7 +139,7 @@ func TestSuggestedEditsGiveThePersonsMembersAndEndTheFindings(t *testing.T) {
 			}
 			var err error
 			d, err = f.Edit.Apply(d)
-			testutil.Must(t, err)
+			noError(t, err)
 		}
 		if got, left := runOn(t, d, s.sent); !slices.Equal(got, want) || len(left) > 0 {
 			t.Errorf("seed %d: %s has the members %v and the findings %v, want %v and none", seed, d.Canonical(), got, left, want)

@@ -60,20 +60,19 @@ func show(t *testing.T, s *Sightings, bodies ...string) *Sightings {
 	return s
 }
 
-func TestMisreadingHasTheNumbersAndAnEditThatEndsIt(t *testing.T) {
-	t.Parallel()
+// misreadCase is a condition, some messages, and the one finding that they give.
+type misreadCase struct {
+	when   string
+	bodies []string
+	want   string
+}
+
+func misreadSpellings() []misreadCase {
 	plans := valuesOf("v", `"pro"`, `"PRO"`, `"PRO"`, `"free"`)
 	untidy := valuesOf("v", `"a b"`, `"A_B"`, `" a b"`, `"c"`)
-	blanks := valuesOf("v", `"x"`, `""`, `" "`, `[]`, `""`)
-	days := valuesOf("v", `"2025-11-10T14:00:00Z"`, `"2025-11-30T14:00:00Z"`, `"2099-01-01"`)
-	blog := []string{pageCall("", "/blog/"), pageCall("Article", "/blog/boots")}
 	const upper = ` misses 2 of 3 values, such as "PRO": add ci: true`
 	const excluded = `v misses 2 of 3 values, such as "PRO", so people enter wrongly: add ci: true`
-	for _, tc := range []struct {
-		when   string
-		bodies []string
-		want   string
-	}{
+	return []misreadCase{
 		{`{event: A, where: {v: [pro, team]}}`, plans, `v` + upper},
 		{`{trait: v, eq: pro}`, plans, `the trait v` + upper},
 		{`{context: v, eq: pro}`, plans, `context v` + upper},
@@ -101,6 +100,14 @@ func TestMisreadingHasTheNumbersAndAnEditThatEndsIt(t *testing.T) {
 		{`{trait: v, eq: Zürich}`, valuesOf("v", `"Zu\u0308rich"`), `the trait v misses 1 of 1 values, such as "Zu\u0308rich": write in: ["Zürich", "Zu\u0308rich"]`},
 		{`{trait: v, contains: a b}`, untidy, `the trait v misses 1 of 3 values, such as "A_B": write matches: "(a b|A_B)" in place of contains`},
 		{`{trait: v, in: [aB3xK9, pro]}`, plans, `the trait v misses 2 of 3 values, such as "PRO": add "PRO" to the list`},
+	}
+}
+
+func misreadBlanksDatesAndNames() []misreadCase {
+	blanks := valuesOf("v", `"x"`, `""`, `" "`, `[]`, `""`)
+	days := valuesOf("v", `"2025-11-10T14:00:00Z"`, `"2025-11-30T14:00:00Z"`, `"2099-01-01"`)
+	blog := []string{pageCall("", "/blog/"), pageCall("Article", "/blog/boots")}
+	return []misreadCase{
 		{
 			`{event: A, where: {v: {exists: true}}}`, blanks,
 			`v wrongly matches 4 of 5 values, such as "", so people enter wrongly: write blank: false in place of exists`,
@@ -139,7 +146,12 @@ func TestMisreadingHasTheNumbersAndAnEditThatEndsIt(t *testing.T) {
 			`page /a misses 1 of 1 views, such as those named "A": add "A" to its names`,
 		},
 		{`{page: Home}`, []string{pageCall("Home", "/"), pageCall("", "/")}, `page Home misses 1 of 2 views, such as "/": add "/" to its names`},
-	} {
+	}
+}
+
+func TestMisreadingHasTheNumbersAndAnEditThatEndsIt(t *testing.T) {
+	t.Parallel()
+	for _, tc := range slices.Concat(misreadSpellings(), misreadBlanksDatesAndNames()) {
 		defs := parseRule(t, tc.when)
 		found := show(t, NewSightings(defs), tc.bodies...).Findings()
 		if len(found) != 1 || found[0].Message != tc.want || found[0].Note || found[0].Edit == nil {

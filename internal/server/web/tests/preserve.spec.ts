@@ -1,6 +1,6 @@
 import { expect, test } from '@playwright/test'
 import { parse } from 'yaml'
-import { isEditable, parseOperand, setOperator } from '../src/console/rule/comparison'
+import { isEditable, isTypable, parseOperand, setOperator } from '../src/console/rule/comparison'
 import { allLines, isPublic, unshown } from '../src/console/rule/settings'
 import { append, join, type Path, read, remove, rename, set } from '../src/console/rule/text'
 import { Node } from './node'
@@ -57,7 +57,8 @@ test('an edit changes one place, also at an anchor or an alias', () => {
 })
 
 test('a field refuses an operand that it would change', () => {
-  expect([2 ** 63, [2 ** 63], ['a, b'], [' a'], ['']].map((operand) => isEditable('in', operand))).not.toContain(true)
+  expect([2 ** 63, [2 ** 63]].map((operand) => isEditable('in', operand))).not.toContain(true)
+  expect([['a, b'], [' a'], ['']].map(isTypable)).not.toContain(true)
   expect(parseOperand('7, 8', 'in', undefined, ['7'])).toEqual(['7', 8])
 })
 

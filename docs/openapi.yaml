@@ -590,6 +590,11 @@ components:
           items:
             type: string
           type: array
+        failingTests:
+          description: The tests in the files that fail after the change, and a note if some were not run.
+          items:
+            $ref: "#/components/schemas/AdminWarning"
+          type: array
         falsePremises:
           description: What findings may assume, but is not so in this installation.
           items:

@@ -78,7 +78,9 @@ must wait first. Lines for anything but an audience have kind and name in place
 of audience. estimated is true if the counts are estimates.
 
 Likely mistakes are reported as warnings, as by usher validate, including
-conditions that no recent event satisfies.`
+conditions that no recent event satisfies. apply also runs the tests in the
+files, and names each that fails. It then asks on a terminal, and otherwise
+only warns.`
 
 func newApply(term *terminal) *cobra.Command {
 	var flags applyFlags
@@ -191,6 +193,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	}
 	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)
 	concerns = append(concerns, reviewDrops(r.term, plan)...)
+	concerns = append(concerns, reviewTests(r.term, plan)...)
 	sayUnintended(r.term, plan)
 	if pruned := plan.Resources(control.Removed); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
@@ -220,6 +223,16 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	concerns = append(concerns, r.reviewDiscards(plan)...)
 	r.reviewDestinations(ctx, plan)
 	return r.ask(ctx, append(concerns, exitConcerns(plan, r.forecast, emptying)...))
+}
+
+// reviewTests names the failing tests, and returns the reason to ask for confirmation. There is none in a script.
+func reviewTests(term *terminal, plan *admin.Plan) (concerns []string) {
+	sayPlanWarnings(term, plan.FailingTests)
+	failing := slices.DeleteFunc(slices.Clone(plan.FailingTests), func(w admin.Warning) bool { return w.Note })
+	if len(failing) == 0 || !term.interactive() || term.asJSON {
+		return nil
+	}
+	return []string{count(len(failing), "test") + " would fail"}
 }
 
 func sayPlanWarnings(term *terminal, warnings []admin.Warning) {

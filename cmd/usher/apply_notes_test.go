@@ -48,6 +48,11 @@ func TestApplyReportsOnlyWhatCanApply(t *testing.T) {
 		expect(t, "{entity: account}", warning, false)
 		expect(t, text, warning, true)
 	})
+	t.Run("earlier sessions are unknown", func(t *testing.T) {
+		const text, warning = "{audience: welcome, when: {session: number, eq: 1}}", "warning: welcome: has seen sessions only since"
+		expect(t, text, warning, true)
+		expect(t, text, warning, false) // it is unchanged
+	})
 	t.Run("a missing event is a mistake only among many", func(t *testing.T) {
 		mustRun(t, "publish", "ann", `{"event": "Product Viewed", "userId": "ann"}`, "--nats", i.url)
 		expect(t, "{audience: unsent, when: {event: Invoice Paid}}", "warning:", false)
@@ -56,4 +61,44 @@ func TestApplyReportsOnlyWhatCanApply(t *testing.T) {
 		expect(t, "{audience: free, when: {trait: plan, eq: free}}", "warning:", false)
 		expect(t, "{audience: misspelled, when: {event: Prodct Viewed}}", "warning:", true)
 	})
+	t.Run("a new sync supplies a trait", func(t *testing.T) {
+		const text, finding = "{audience: b, when: {trait: plans, eq: pro}}\n", "has the trait plans"
+		expect(t, text+"---\n{sync: billing, directory: exports, path: b.csv, key: id, columns: [plans]}", finding, false)
+		expect(t, text, finding, true)
+	})
+}
+
+func TestApplyNamesAFailingTest(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t)
+	mustRun(t, "apply", write(t, "b.yaml", "{audience: stored, when: {event: A}}"), "--nats", i.url)
+	const passing = "audience: a\nwhen: {audience: stored}\ntests: [{name: one, timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}]\n"
+	const warning = `the test "one" of a fails: the expected entry at 0s is missing`
+	failing := strings.Replace(passing, "track: A", "track: B", 1)
+	onTerminal := func(text string) (code int, stderr string) {
+		out, said := newTranscript(), newTranscript()
+		term := &terminal{
+			in: strings.NewReader("n\n"), out: out, err: said, outTerminal: true, errTerminal: true,
+			env: func(string) (string, bool) { return "", false },
+		}
+		code = run(t.Context(), []string{"apply", write(t, "a.yaml", text), "--nats", i.url}, term)
+		return code, said.String()
+	}
+	if code, stderr := onTerminal(failing); code != exitUsage || !strings.Contains(stderr, warning) || !strings.Contains(stderr, "1 test would fail") {
+		t.Errorf("on a terminal: got the exit code %d, want a question\n%s", code, stderr)
+	}
+	if code, stderr := onTerminal(passing); code != exitOK || strings.Contains(stderr, "fail") {
+		t.Errorf("a test that passes: got the exit code %d, want no question\n%s", code, stderr)
+	}
+	token, _ := mustRun(t, "tokens", "create", "ci", "--scope", "edit", "--nats", i.url)
+	request := map[string]any{"text": failing, "dryRun": true}
+	if got := sendJSON(t, i.http, "POST /v1/definitions", "Authorization", "Bearer "+strings.TrimSpace(token), request); !strings.Contains(got, "of a fails") {
+		t.Errorf("over HTTP: got %s, want the warning", got)
+	}
+	if _, stderr := mustRun(t, "apply", write(t, "a.yaml", failing), "--nats", i.url); !strings.Contains(stderr, warning) {
+		t.Errorf("in a script: got\n%swant the warning", stderr)
+	}
+	if code, stderr := onTerminal(failing + "status: paused"); code != exitOK {
+		t.Errorf("a pause: got the exit code %d, want no question\n%s", code, stderr)
+	}
 }

@@ -43,6 +43,7 @@ func newSimulate(term *terminal) *cobra.Command {
 		Short: "Backtest audiences on recorded events",
 		Long: `Run the audiences in PATH over the event log FILE, without a server, and print
 the transitions that a live installation would have stored, as JSON Lines.
+The summary, on standard error, has each audience's members at the end.
 
 PATH is a definition file or directory. FILE holds JSON Lines, optionally
 gzipped. Either can be - for standard input. A line is a Segment-spec event,
@@ -183,6 +184,9 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if s.Used == 0 && s.Bad > 0 {
 		return &remedyError{fmt.Errorf("no line of %s is valid", source.Name),
 			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
+	}
+	for _, key := range set.Audiences() {
+		term.say("  %-*s %s at the end", audienceWidth, key, count(s.Members(key), "member"))
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	if !flags.diff {
 		writeTransitions(out, "", simulated)
 		term.say("%s since %s", count(len(simulated), "transition"), membership.FormatTime(from.UnixMilli()))
-		sayByAudience(term, simulated)
+		sayByAudience(term, l, simulated)
 		return finish()
 	}
 	d, err := l.Compare(ctx, simulated)
@@ -134,8 +134,8 @@ func sayComparison(term *terminal, d *backtest.Diff, from time.Time) {
 	term.say("%s on both sides, %d only live, %d only simulated", count(d.Both, "transition"), len(d.OnlyLive), len(d.OnlySimulated))
 }
 
-// sayByAudience reports each audience's simulated entries and exits.
-func sayByAudience(term *terminal, ts []membership.Published) {
+// sayByAudience reports each audience's simulated entries and exits, and its members at the end.
+func sayByAudience(term *terminal, l *backtest.Live, ts []membership.Published) {
 	all, entered := make(map[membership.AudienceKey]int), make(map[membership.AudienceKey]int)
 	for i := range ts {
 		all[ts[i].Audience]++
@@ -143,8 +143,13 @@ func sayByAudience(term *terminal, ts []membership.Published) {
 			entered[ts[i].Audience]++
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		term.say("  %-*s %d entered, %d exited", audienceWidth, key, entered[key], all[key]-entered[key])
+	members := l.Members()
+	keys := slices.Concat(l.Audiences(), slices.Collect(maps.Keys(all))) // an audience may have been deleted since
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		if control.RefOf(key).Kind == control.KindAudience {
+			term.say("  %-*s %d entered, %d exited, %s at the end", audienceWidth, key, entered[key], all[key]-entered[key], count(members[key], "member"))
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules"
@@ -26,8 +27,9 @@ contradictory or constant conditions, are warnings.
 
 With --log FILE (in the format of usher simulate), it also warns about
 conditions that no event satisfies, values of the wrong type, and audiences with
-more transitions per event than --budget. --from 24h does the same on a live
-installation's log, and allows references to its active audiences.
+more transitions per event than --budget. The default budget applies only to
+audiences whose users often enter again within minutes. --from 24h does the same
+on a live installation's log, and allows references to its active audiences.
 
 Warnings leave the exit code 0, or make it 3 with --strict.`,
 		Example: `  usher validate audiences/
@@ -36,6 +38,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
   usher validate audiences/ --json | jq .message`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.budget.Explicit = cmd.Flags().Changed("budget")
 			return validate(cmd.Context(), term, &flags, args)
 		},
 	}
@@ -44,7 +47,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per finding")
 	f.StringVar(&flags.log, "log", "", "check the definitions against the event log `FILE`")
 	daysVar(f, &flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
-	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
+	f.Float64Var(&flags.budget.Rate, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
 	f.BoolVar(&flags.strict, "strict", false, "exit with 3 if there are warnings")
 	flags.addSessionFlags(f, "")
 	markAlternatives(f, []string{"from"}, []string{"log"})
@@ -56,7 +59,7 @@ type validateFlags struct {
 	log    string
 	from   time.Duration
 	strict bool
-	budget float64
+	budget backtest.Budget
 	sessionFlags
 }
 
@@ -103,7 +106,8 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		}
 		term.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(documents.keys()), "transition"))
 		if t.Events > 0 { // without events, every finding would be spurious
-			warnings = documents.parsed.Sorted(append(warnings, t.Findings(flags.budget)...))
+			found := documents.parsed.WithoutSupplied(t.Findings(flags.budget), func(control.Ref) bool { return true })
+			warnings = documents.parsed.Sorted(append(warnings, found...))
 		}
 	}
 	if err := reportValid(term, documents, warnings); err != nil {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -44,7 +46,10 @@ func TestValidateLog(t *testing.T) {
 	path := write(t, "a.yaml", seenYAML+"---\naudience: typo\nwhen: {event: Prodct}\n---\naudience: rare\nwhen: {event: Product, where: {x: 1}}\n")
 	log := seenLog + "oops\n" + `{"type":"track","event":"Product","userId":"v","properties":{"x":2},"timestamp":"2026-01-01T00:00:06Z"}` + "\n"
 	file := write(t, "log.jsonl", log)
-	got := runWith(t, "", "validate", path, "--log", file)
+	if got := runWith(t, "", "validate", path, "--log", file); strings.Contains(got.err, "budget") {
+		t.Errorf("the default budget, without flapping: got\n%s", got.err)
+	}
+	got := runWith(t, "", "validate", path, "--log", file, "--budget", "0.1")
 	for _, want := range []string{
 		`audience "seen" would have 0.333 transitions per event (1 over 3 events): the budget is 0.1`,
 		"the log has no event Prodct", `did you mean "Product"?`,
@@ -78,5 +83,45 @@ func TestValidateStrict(t *testing.T) {
 	}
 	if got := runWith(t, "", "validate", path, "--log", path, "--from", "1h"); got.code != exitUsage {
 		t.Errorf("--log and --from: got code %d, want %d", got.code, exitUsage)
+	}
+}
+
+func TestValidateKnowsWhatASyncSupplies(t *testing.T) {
+	t.Parallel()
+	const rule = "{audience: a, when: {trait: %s, eq: gold}}\n---\n{entity: shop}\n---\n{sync: crm, directory: exports, path: a.csv, key: id%s}"
+	log := write(t, "log.jsonl", `{"type":"identify","userId":"u","traits":{"plan":"free"},"timestamp":"2026-01-01T00:00:00Z"}`)
+	for _, c := range []struct{ trait, sync, want string }{
+		{"tier", ", columns: [{tier: level}]", ""},
+		{"plan_b", ", columns: [plan_b]", ""},
+		{"plan", ", columns: [plan]", "note"},
+		{"tier", "", "note"},
+		{"tier", ", columns: [tie]", "warning"},
+		{"tier", ", columns: [tier], entity: shop", "warning"},
+	} {
+		_, stderr := mustRun(t, "validate", write(t, "a.yaml", fmt.Sprintf(rule, c.trait, c.sync)), "--log", log)
+		got := ""
+		if found := regexp.MustCompile(`(?m)^(\w+): .*no recorded`).FindStringSubmatch(stderr); found != nil {
+			got = found[1]
+		}
+		if got != c.want {
+			t.Errorf("%s with %q: got %q, want %q\n%s", c.trait, c.sync, got, c.want, stderr)
+		}
+	}
+}
+
+func TestSimulateCountsTheMembersAtTheEnd(t *testing.T) {
+	t.Parallel()
+	path := write(t, "a.yaml", "[{audience: cart, when: {event: Added, since: Paid, within: 1d}}, {audience: nobody, when: {event: B}}]")
+	log := write(t, "log.jsonl", `{"event":"Added","userId":"paid","timestamp":"2026-01-01T00:00:00Z"}
+{"event":"Added","userId":"early","timestamp":"2026-01-01T00:00:00Z"}
+{"event":"Paid","userId":"paid","timestamp":"2026-01-01T00:01:00Z"}
+{"event":"Added","anonymousId":"guest","timestamp":"2026-01-01T12:00:00Z"}
+{"type":"identify","anonymousId":"guest","userId":"late","timestamp":"2026-01-01T12:01:00Z"}
+`)
+	for end, want := range map[string]string{"2026-01-01T13:00:00Z": "2 members", "2026-01-02T01:00:00Z": "1 member"} {
+		_, stderr := mustRun(t, "simulate", "--audiences", path, "--log", log, "--end", end)
+		if !regexp.MustCompile(`cart +` + want + ` at the end\n +nobody +0 members`).MatchString(stderr) {
+			t.Errorf("until %s: got\n%swant %s", end, stderr, want)
+		}
 	}
 }

@@ -36,6 +36,7 @@ func (h *History) Review(ctx context.Context, conn *bus.Conn, set *rules.RuleSet
 	now := conn.Now()
 	next := h.After(set, now.UnixMilli())
 	r := Review{Gaps: h.newGaps(next, now, keys), Losses: h.Losses(next, now)}
+	r.Gaps = append(r.Gaps, h.sessionGaps(next, now, keys)...)
 	if len(keys) == 0 { // a deletion alone is meant to discard
 		return r, nil
 	}

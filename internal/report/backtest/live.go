@@ -42,6 +42,7 @@ type Live struct {
 	reading   *rules.Sightings
 
 	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
+	finalMembers                  map[recordKey]bool // like simulatedMembers, but of all audiences, including shadows
 }
 
 // NewLive returns a simulation that reports the transitions from one time until another,
@@ -76,7 +77,7 @@ func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) 
 	if l.audiences != nil && l.copies.findMissing(len(l.complete)) {
 		all, err = l.pass(ctx)
 	}
-	return erased.withoutErased(all, l.simulatedMembers), err
+	return erased.withoutErased(all, l.simulatedMembers, l.finalMembers), err
 }
 
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
@@ -85,9 +86,10 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	l.reading = l.set.SecondReading(l.Checked)
 	l.complete = make([]bool, l.installation.Settings.Partitions)
 	l.simulatedMembers, l.Initial = make(map[recordKey]bool), make(map[membership.AudienceKey]int)
+	l.finalMembers = make(map[recordKey]bool)
 	for p := range l.complete {
 		err := l.play(ctx, p, func(t *membership.Published) {
-			l.note(l.simulatedMembers, t)
+			l.noteSimulated(t)
 			if l.wanted(t) {
 				all = append(all, l.withKnownOwner(t.Clone()))
 			}
@@ -115,7 +117,7 @@ func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)
 	run, err := l.replay.Play(ctx, p, replay.Observer{
 		Transition: emit,
 		Member: func(t *membership.Published) {
-			l.note(l.simulatedMembers, t)
+			l.noteSimulated(t)
 			l.Initial[t.Audience]++
 		},
 		Give: func(at membership.Position, payload []byte) {
@@ -199,6 +201,26 @@ func (l *Live) note(members map[recordKey]bool, t *membership.Published) {
 	if _, known := slices.BinarySearch(l.audiences, t.Audience); known && !t.Shadow && t.Position.At <= l.until {
 		members[recordOf(t)] = t.Kind == membership.Entered
 	}
+}
+
+func (l *Live) noteSimulated(t *membership.Published) {
+	l.note(l.simulatedMembers, t)
+	switch {
+	case t.Position.At > l.until:
+	case t.Kind == membership.Entered:
+		l.finalMembers[recordOf(t)] = true
+	default:
+		delete(l.finalMembers, recordOf(t))
+	}
+}
+
+// Members returns how many members each audience has at the end. Call it after [Live.Run].
+func (l *Live) Members() map[membership.AudienceKey]int {
+	members := make(map[membership.AudienceKey]int)
+	for r := range l.finalMembers { // counts only; the order does not matter
+		members[r.audience]++
+	}
+	return members
 }
 
 // Moves counts, for each selected audience, the users who are known to enter and exit. Call it

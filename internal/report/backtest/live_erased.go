@@ -44,11 +44,13 @@ func (lists erasures) dropsCopy(to membership.UserKey, m dryrun.Message) bool {
 }
 
 // withoutErased removes the transitions from before their key's erasure, and the memberships that they have left.
-func (lists erasures) withoutErased(all []membership.Published, members map[recordKey]bool) []membership.Published {
+func (lists erasures) withoutErased(all []membership.Published, members ...map[recordKey]bool) []membership.Published {
 	return slices.DeleteFunc(all, func(t membership.Published) bool {
 		_, erased := lists[rules.KeyGroup(t.Key, len(lists))].ErasedSince(t.Key, t.Position, math.MaxUint64)
 		if erased {
-			delete(members, recordOf(&t))
+			for _, m := range members {
+				delete(m, recordOf(&t))
+			}
 		}
 		return erased
 	})

@@ -34,17 +34,21 @@ type Trial struct {
 	set         *rules.RuleSet
 	sessions    session.Config
 	sightings   *rules.Sightings
-	transitions map[membership.AudienceKey]int
+	churn       map[membership.AudienceKey]churn
 	incomplete  audience.Diagnostics
 	recorded    audience.Diagnostics // the findings of ReadRecorded, with what their edits would lose
 }
 
 // NewTrial returns a trial of definitions that are part of set.
 func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
-	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), transitions: make(map[membership.AudienceKey]int)}
+	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), churn: make(map[membership.AudienceKey]churn)}
 }
 
-func (t *Trial) count(p *membership.Published) { t.transitions[p.Audience]++ }
+func (t *Trial) count(p *membership.Published) {
+	c := t.churn[p.Audience]
+	c.add(p)
+	t.churn[p.Audience] = c
+}
 
 // Read processes a whole event log, and counts its invalid lines.
 func (t *Trial) Read(source *eventlog.Reader) error {
@@ -164,8 +168,8 @@ func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, 
 	return nil
 }
 
-// Findings returns the warnings, and notes on incomplete results. Budget is the maximum transitions per event of one audience.
-func (t *Trial) Findings(budget float64) audience.Diagnostics {
+// Findings returns the warnings, and notes on incomplete results.
+func (t *Trial) Findings(budget Budget) audience.Diagnostics {
 	found := t.recorded
 	if found == nil {
 		found = t.sightings.Findings()
@@ -176,20 +180,9 @@ func (t *Trial) Findings(budget float64) audience.Diagnostics {
 		ignored.File = t.definitions[0].Place.File
 		found = append(found, ignored)
 	}
-	events := fmt.Sprintf("%d events", t.Events)
-	if t.Events == 1 {
-		events = "1 event"
-	}
 	for _, definition := range t.definitions {
-		n := t.transitions[definition.Audience]
-		if rate := float64(n) / float64(max(t.Events, 1)); rate > budget {
-			found = append(found, audience.Diagnostic{
-				Place: definition.Place,
-				Message: fmt.Sprintf("audience %q would have %.3g transitions per event (%d over %s): the budget is %g",
-					definition.Audience, rate, n, events, budget),
-				Remedy: "reduce flapping with linger:, cooldown: or a wider window, or raise --budget",
-			})
-		}
+		c := t.churn[definition.Audience]
+		found = append(found, c.overBudget(definition, t.Events, budget)...)
 	}
 	return found
 }
@@ -198,7 +191,8 @@ func (t *Trial) Findings(budget float64) audience.Diagnostics {
 func (t *Trial) Transitions(audiences []membership.AudienceKey) int {
 	n := 0
 	for _, key := range audiences {
-		n += t.transitions[key]
+		c := t.churn[key]
+		n += c.transitions()
 	}
 	return n
 }

@@ -99,6 +99,8 @@ type Plan struct {
 	LogWarnings  []Warning `json:"logWarnings,omitempty" doc:"Likely mistakes that the recorded events show."`
 	RecentEvents int       `json:"recentEvents,omitempty" doc:"How many recent events were checked, if some condition matched none."`
 
+	FailingTests []Warning `json:"failingTests,omitempty" doc:"The tests in the files that fail after the change, and a note if some were not run."`
+
 	FalsePremises []audience.Premise `json:"falsePremises,omitempty" doc:"What findings may assume, but is not so in this installation."`
 
 	FitWarnings []Warning         `json:"fitWarnings,omitempty" doc:"Disagreements with stored definitions and resources."`
@@ -170,6 +172,7 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 		d.checkLog(ctx, planned.Documents, plan)
 	}
 	d.checkFit(ctx, planned, plan)
+	plan.FailingTests = warnings(planned.Documents.Sorted(d.svc.FailingTests(ctx, planned)))
 	plan.FalsePremises = d.svc.FalsePremises(ctx, planned)
 	if err := d.compare(ctx, r, planned.Documents.Definitions, plan); err != nil {
 		return nil, err
@@ -195,6 +198,7 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 		return
 	}
 	noteAbsences(unseen, events)
+	unseen = documents.WithoutSupplied(unseen, func(ref control.Ref) bool { return !plan.Has(ref, control.Unchanged) })
 	history.AddEditLosses(ctx, d.conn, documents.Definitions, unseen)
 	if unseen = documents.Applicable(unseen, plan.Changes(), nil); len(unseen) > 0 {
 		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events

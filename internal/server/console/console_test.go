@@ -147,6 +147,8 @@ func TestCheck(t *testing.T) {
 		"audience: buyers\nwhen: {event: Order Started}\n": `"changes":"changed"`,
 		buyersText: `"changes":"unchanged"`,
 		"":         `nothing is defined here`,
+
+		"{audience: a, when: {event: A}, tests: [{timeline: [{at: 0s, track: A}], expect: []}]}": `"failingTest":true`,
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL+"/console/check", strings.NewReader(draft))
 		if err != nil {

@@ -77,6 +77,8 @@ type finding struct {
 	Gap *history.Condition `json:"gap,omitempty"`
 	// Discards is set if applying would lose imported events: ask first.
 	Discards bool `json:"discards,omitempty"`
+	// FailingTest is set if a test of the draft fails: ask first.
+	FailingTest bool `json:"failingTest,omitempty"`
 	// History is set if applying would discard a condition's history: its id in the impact preview, which counts the users.
 	History string `json:"history,omitempty"`
 }
@@ -156,6 +158,11 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	}
 	for _, l := range past.Losses {
 		out.Findings = append(out.Findings, finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy, Discards: true})
+	}
+	for _, d := range svc.FailingTests(ctx, plan) {
+		f := findingOf("warning", &d)
+		f.FailingTest = !d.Note
+		out.Findings = append(out.Findings, f)
 	}
 	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)

@@ -1933,6 +1933,8 @@ export interface components {
             drops?: components["schemas"]["DestinationDrop"][];
             /** @description The audiences whose lift results are discarded. */
             endsMeasurements?: string[];
+            /** @description The tests in the files that fail after the change, and a note if some were not run. */
+            failingTests?: components["schemas"]["AdminWarning"][];
             /** @description What findings may assume, but is not so in this installation. */
             falsePremises?: string[];
             /** @description Why fitWarnings and addresses are unknown. */

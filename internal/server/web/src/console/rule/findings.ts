@@ -24,6 +24,12 @@ const rewordings: [RegExp, string][] = [
   [/^write \{user: anonymous\}$/m, 'replace it with the condition “is an anonymous visitor”'],
   [/write lasts: beside.*|to keep it true, write lasts.*/, 'select “Set how long it matches” in the ⋯ menu'],
   [/write within: beside the sequence.*/, 'set a time window for the whole sequence in the ⋯ menu'],
+  [
+    /^event: "\*" matches only track calls.*/s,
+    'people who only view pages or screens count as inactive\nalso require that they viewed no page and no screen',
+  ],
+  [/^if they must have had it, add .*/m, 'if they must have had it, add that event as a condition'],
+  [/; `usher test` shows its timeline/, ''],
   [/^numbers are IEEE.*/, 'this number is too long to compare exactly'],
   [/usher lift reports(.*\nadd one now), as in .*\}/, 'the lift report shows$1 under “Add a setting”'],
   [/anybody with a public key.* reads (\S+),.*/, 'a stranger could change $1 and get the messages'],

@@ -2912,6 +2912,9 @@ components:
           description: events on which people and properties are based; they are estimates if this is less than count
           format: int64
           type: integer
+        spellingOf:
+          description: the most frequent spelling of the name, if that is another
+          type: string
         type:
           type: string
       required:
@@ -2941,6 +2944,11 @@ components:
         share:
           format: double
           type: number
+        spelled:
+          description: the texts that were sent in several spellings, at most 8
+          items:
+            $ref: "#/components/schemas/JournalSpelled"
+          type: array
         spread:
           items:
             format: double
@@ -2978,6 +2986,22 @@ components:
         - detail
         - at
         - body
+      type: object
+    JournalSpelled:
+      additionalProperties: false
+      properties:
+        count:
+          description: how often any of them was sent; an estimate if the event's properties are
+          format: int64
+          minimum: 0
+          type: integer
+        spellings:
+          items:
+            type: string
+          type: array
+      required:
+        - spellings
+        - count
       type: object
     JournalTimeline:
       additionalProperties: false

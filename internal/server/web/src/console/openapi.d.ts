@@ -3192,6 +3192,8 @@ export interface components {
              * @description events on which people and properties are based; they are estimates if this is less than count
              */
             sampled?: number;
+            /** @description the most frequent spelling of the name, if that is another */
+            spellingOf?: string;
             type: string;
         };
         JournalProperty: {
@@ -3205,6 +3207,8 @@ export interface components {
             name: string;
             /** Format: double */
             share: number;
+            /** @description the texts that were sent in several spellings, at most 8 */
+            spelled?: components["schemas"]["JournalSpelled"][];
             spread?: number[];
             values: components["schemas"]["JournalValue"][];
         };
@@ -3216,6 +3220,14 @@ export interface components {
             count: number;
             detail: string;
             reason: string;
+        };
+        JournalSpelled: {
+            /**
+             * Format: int64
+             * @description how often any of them was sent; an estimate if the event's properties are
+             */
+            count: number;
+            spellings: string[];
         };
         JournalTimeline: {
             changes?: components["schemas"]["Transition"][];

@@ -88,7 +88,7 @@ func (f *Forwarder) skip(b *batch, d delivery, why error) {
 	b.skipped++
 	b.notes = append(b.notes, note{reason: reason, sequences: forwarding.Range{d.Seq, d.Seq}})
 	if f.reports.wants(reason) {
-		f.log.Warn("skipped an unreadable message", "sequence", d.Seq, "err", why)
+		f.log.Warn("skipped a message", "sequence", d.Seq, "err", why)
 	}
 }
 

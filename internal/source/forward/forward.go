@@ -95,8 +95,8 @@ type Forwarder struct {
 }
 
 // New creates the consumer unless it exists. from is in the stream's account, and to needs a producer's permissions.
-// Both should have [ConnOptions]. It waits for a node only to apply StartTime or TakeOver to a consumer that names an
-// installation. The error may wrap a [RefusedError].
+// Both should have [ConnOptions]. If the consumer names an installation, New waits for a node to apply StartTime or
+// TakeOver, or to join a running forwarder. The error may wrap a [RefusedError].
 func New(ctx context.Context, from, to *nats.Conn, cfg Config) (*Forwarder, error) {
 	cfg.Consumer = cmp.Or(cfg.Consumer, DefaultConsumer)
 	cfg.Subjects = slices.Sorted(slices.Values(cfg.Subjects))

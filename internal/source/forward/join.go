@@ -23,7 +23,7 @@ const (
 	codeUnavailable = 10008
 )
 
-// errUnidentified keeps a forwarder from changing a consumer that may be another installation's.
+// errUnidentified keeps a forwarder from changing or sharing a consumer that may be another installation's.
 var errUnidentified = errors.New("no node has said which installation this is")
 
 // joinAtStart is the first [Forwarder.join].
@@ -36,7 +36,7 @@ func (f *Forwarder) joinAtStart(ctx context.Context) (v *view, err error) {
 	err = outlastElection(ctx, join)
 	switch {
 	case errors.Is(err, errUnidentified):
-		f.log.Warn("waiting for a node to say which installation this is, because --start-time or --take-over would change the consumer",
+		f.log.Warn("waiting for a node to say which installation this is, because the consumer may be another's",
 			"consumer", f.cfg.Consumer, "err", silence)
 		if err := f.usher.awaitIdentity(ctx); err != nil {
 			return nil, err
@@ -100,7 +100,9 @@ func (f *Forwarder) reconcile(ctx context.Context, v *view) (changed bool, err e
 		return false, f.reportLoss(ctx, v, err)
 	}
 	mayBeAnothers := v.record.Owner.ID != "" && f.usher.identity().ID == ""
-	if mayBeAnothers && (takesOver || f.hasNewStartTime(&v.record)) {
+	// A standby would take the messages at the active forwarder's next deploy.
+	startsAsStandby := !hasPosition && v.consumer.NumWaiting > 0
+	if mayBeAnothers && (takesOver || startsAsStandby || f.hasNewStartTime(&v.record)) {
 		return false, errUnidentified
 	}
 	if instanceOf(v) != f.instance {

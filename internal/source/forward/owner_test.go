@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +77,27 @@ func TestForwarderWithoutANodeMovesNoConsumer(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStandbyWithoutANodeWaitsForOne(t *testing.T) {
+	s := newShop(t)
+	s.run(s.forwarder())
+	testutil.Eventually(t, func() error {
+		consumer, err := s.stream.Consumer(t.Context(), DefaultConsumer)
+		if err == nil && consumer.CachedInfo().NumWaiting == 0 {
+			return errors.New("got no pull request, want the running forwarder's")
+		}
+		return err
+	})
+	staging := newServer(t)
+	opened := make(chan error, 1)
+	go func() {
+		_, err := s.open(staging.conn.NATS())
+		opened <- err
+	}()
+	s.wantSaid("waiting for a node")
+	staging.startNode("staging")
+	s.wantRefusal(<-opened, `"production"`, `"staging"`)
 }
 
 func TestRestartNeedsNoNode(t *testing.T) {

@@ -130,3 +130,20 @@ func TestRedriveAllNamesEveryFailureOfEarlierRounds(t *testing.T) {
 		t.Errorf("got %v in the last round, and %v; want %v", got, err, want)
 	}
 }
+
+func TestRedriveAllContinuesAfterARoundOfFailures(t *testing.T) {
+	t.Parallel()
+	failing := RedriveRound{Redriven{Failed: 1, Untried: 2}, []uint64{7}}
+	for name, c := range map[string]struct {
+		rounds []RedriveRound
+		sent   int
+	}{
+		"the next round gets further": {[]RedriveRound{failing, {Redriven: Redriven{Sent: 2, Failed: 1}}}, 2},
+		"it tries nothing new":        {[]RedriveRound{failing, failing}, 0},
+	} {
+		total, err := RedriveAll(func([]uint64) (*RedriveRound, error) { return new(shift(&c.rounds)), nil })
+		if err != nil || total.Sent != c.sent || len(c.rounds) > 0 {
+			t.Errorf("%s: got %+v and %v with %d rounds left, want %d sent", name, total, err, len(c.rounds), c.sent)
+		}
+	}
+}

@@ -352,11 +352,13 @@ func RedriveAll(redrive func(tried []uint64) (*RedriveRound, error)) (total *Red
 			quiet = 0
 		}
 		awaitsWorkers := round.Running > 0 && quiet < quietRoundsMax
-		stalled := settled == 0 && !awaitsWorkers
+		before := len(tried)
 		tried = append(tried, round.Tried...)
 		slices.Sort(tried)
 		tried = slices.Compact(tried) // a group's rounds may continue one redrive
-		if round.Untried == 0 || stalled || len(tried) >= triedMax {
+		stalled := settled == 0 && len(tried) == before && !awaitsWorkers
+		onlyFails := total.Sent == 0 && len(tried) >= redriveFailuresMax
+		if round.Untried == 0 || stalled || onlyFails || len(tried) >= triedMax {
 			return total, nil
 		}
 	}

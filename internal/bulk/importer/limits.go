@@ -105,9 +105,9 @@ func (t *trial) apply(m message) error {
 	for _, ok := im.Next(); ok; _, ok = im.Next() {
 		im.Count()
 	}
-	if im.End() != nil { // a node will reject the message too, and report that
+	if im.End() != nil {
 		e.Restore()
-		return nil
+		return nil //nolint:nilerr // a node will reject the message too, and report that
 	}
 	e.Evaluate()
 	t.ledger = e.Ledger()

@@ -37,7 +37,7 @@ func (e *Event) FillCampaign() {
 
 // lacksCampaign reports whether the context has room for a campaign, and none yet.
 func (e *Event) lacksCampaign() bool {
-	if e.context != nil && e.context[0] != '{' {
+	if len(e.context) > 0 && e.context[0] != '{' {
 		return false
 	}
 	return len(bytes.Trim(lookup(e.context, "campaign"), "{} \t\r\n")) == 0

@@ -177,7 +177,7 @@ func testSimulateLive(t *testing.T, i *installation) {
 	if would.code != exitOK || strings.Count(would.out, "\n") != 2 || strings.Count(would.out, `"audience":"viewers","n":1,"type":"entered"`) != 2 {
 		t.Errorf("--from: code %d\n%s%s", would.code, would.out, would.err)
 	}
-	if !strings.Contains(would.err, "2 transitions since") || !strings.Contains(would.err, " 2 entered, 0 exited") {
+	if !strings.Contains(would.err, "2 transitions since") || !strings.Contains(would.err, " 2 entered, 0 exited, 2 members at the end") {
 		t.Errorf("--from says\n%s", would.err)
 	}
 	differs := runWith(t, "", "simulate", "--audiences", changed, "--from", "1h", "--diff", "--nats", i.url)

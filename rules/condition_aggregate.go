@@ -451,6 +451,9 @@ func (l *aggregateLeaf) format() stateFormat {
 // aggregate also returns the aggregateLeaf inside a leaf that embeds one.
 func (l *aggregateLeaf) aggregate() *aggregateLeaf { return l }
 
+// isLatest reports whether only the newest event decides the result.
+func (l *aggregateLeaf) isLatest() bool { return l.kind == audience.Last }
+
 func (l *aggregateLeaf) canInherit(old leaf) (useful, total bool) {
 	a, ok := old.(interface{ aggregate() *aggregateLeaf })
 	if !ok || l.kind != a.aggregate().kind {

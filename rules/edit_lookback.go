@@ -196,8 +196,8 @@ func (c comparison) hasOnly(ops ...audience.Op) bool {
 func (w *lookbackWalk) expression(x *expression, r risk) {
 	if x.draft != nil {
 		c := &w.set.conds[x.source]
-		aggregate, ok := c.leaf.(*aggregateLeaf)
-		isLatest := ok && aggregate.kind == audience.Last
+		aggregate, ok := c.leaf.(interface{ isLatest() bool })
+		isLatest := ok && aggregate.isLatest()
 		w.add(c, r.lower && (r.unknown || !isLatest))
 	}
 	for _, a := range x.inputs {

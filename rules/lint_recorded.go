@@ -16,7 +16,9 @@ type Sightings struct {
 	cel     celLinter
 	vars    celVars
 	matches []*matchCheck
-	byName  map[eventName][]*matchCheck // the checks that need more events
+	// branches has the event filters of each any and none.
+	branches [][]*audience.Match
+	byName   map[eventName][]*matchCheck // the checks that need more events
 	// byPrefix holds the checks of name patterns, by call.
 	byPrefix map[audience.CallType][]prefixCheck
 	events   int
@@ -121,6 +123,8 @@ func (s *Sightings) condition(c audience.Condition) {
 		}
 	}
 	switch c := c.(type) {
+	case *audience.Group:
+		s.wantBranches(c)
 	case *audience.Count:
 		s.want(&c.Match, c.Since).wantKey(c.Per)
 	case *audience.Aggregate:
@@ -398,15 +402,19 @@ func (s *Sightings) Findings() audience.Diagnostics {
 	ds = append(ds, s.currencyFindings()...)
 	misread, explained := s.reading.findings() // where those are the reason that nothing matches, they suffice
 	ds = append(ds, misread...)
+	matching := s.matchingSiblings()
 	for _, sg := range s.matches {
+		var found audience.Diagnostics
 		switch {
 		case sg.seen:
 		case sg.named == 0 && explained[sg.match.Place]:
 		case sg.named == 0:
-			ds = append(ds, s.unnamed(sg.match))
+			found = append(found, s.unnamed(sg.match))
 		default:
-			ds = append(ds, sg.findings(explained)...)
+			found = sg.findings(explained)
 		}
+		sg.noteHarmless(found, matching[sg.match])
+		ds = append(ds, found...)
 	}
 	ds = append(ds, s.longKeys()...)
 	for _, v := range s.ofEvents {

@@ -67,6 +67,7 @@ func (r *blankReader) means(x *value, now int64) bool { return r.meant.holds(x, 
 func (r *blankReader) observe(*value, bool, bool, int64) {}
 
 func (r *blankReader) advise(m *misreading) bool {
+	m.ofBlanks = true
 	var steps []string
 	for _, c := range r.edited {
 		i, blank := c.presenceTest()

@@ -28,6 +28,7 @@ type comparisonReading struct {
 	sides   []*comparisonReading // from and to, if it is one of them
 	// hasRef says that the source has a further operator, and fixedDates that it may have no relative date.
 	hasRef, fixedDates bool
+	inCEL              bool // it is a part of an expression, and has no edit
 }
 
 // reader is one way in which a person reads a comparison differently.
@@ -71,7 +72,8 @@ func (c *comparisonReading) prepare(same []*comparisonReading, named namedOperan
 		return
 	}
 	for _, r := range []reader{newSpellingReader(c, named), newBlankReader(c, same), newDateReader(c)} {
-		if r != nil {
+		_, ofSpelling := r.(*spellingReader)
+		if ofSpelling || (r != nil && !c.inCEL) {
 			c.aspects = append(c.aspects, &aspect{reader: r})
 		}
 	}
@@ -179,17 +181,22 @@ func (c *comparisonReading) misreading(a *aspect) *misreading {
 	if t.differences() == 0 || !a.advise(m) {
 		return nil
 	}
+	if c.inCEL {
+		m.adviseForCEL()
+	}
 	return m
 }
 
 // readingCounts counts recorded values by the results of the two readings.
 type readingCounts struct {
+	all            int
 	written, meant int // how many satisfy each reading
 	missed, extra  examples
 	senders        senders // of the missed and extra values
 }
 
 func (t *readingCounts) count(written, meant bool, n int) {
+	t.all += n
 	if written {
 		t.written += n
 	}
@@ -326,6 +333,8 @@ type misreading struct {
 	matches     bool // something recorded satisfies it as written
 	markable    bool // ci: false can say that it is meant
 	doubtful    bool // it may well be meant
+	isNote      bool // also if nothing matches
+	ofBlanks    bool // the values that differ are blank
 
 	advice  string // what to write
 	button  string // see [audience.Edit.Label]
@@ -342,7 +351,11 @@ func (m *misreading) diagnostic() audience.Diagnostic {
 	t := m.counts
 	var parts []string
 	if t.missed.count > 0 {
-		parts = append(parts, fmt.Sprintf("misses %d of %d %s, such as %s", t.missed.count, t.meant, m.unit, t.missed.texts()[0]))
+		missed := fmt.Sprintf("%d of %d %s", t.missed.count, t.meant, m.unit)
+		if m.ofBlanks {
+			missed = fmt.Sprintf("the %d of %d %s that are blank", t.missed.count, t.all, m.unit)
+		}
+		parts = append(parts, "misses "+missed+", such as "+t.missed.texts()[0])
 	}
 	if t.extra.count > 0 {
 		parts = append(parts, fmt.Sprintf("wrongly matches %d of %d %s, such as %s", t.extra.count, t.written, m.unit, t.extra.texts()[0]))
@@ -359,7 +372,7 @@ func (m *misreading) diagnostic() audience.Diagnostic {
 	}
 	// A condition that nothing satisfies is not meant, and stays a warning in any case.
 	d := audience.Diagnostic{Place: m.at, Message: problem + ": " + m.advice, Remedy: strings.Join(details, "; ")}
-	d.Note = m.doubtful && m.matches
+	d.Note = m.isNote || (m.doubtful && m.matches)
 	d.Lenient = !m.markable && m.matches
 	if len(m.changes) > 0 {
 		d.Edit = &audience.Edit{Definition: m.site.definition, Text: m.advice, Label: m.button, Changes: m.changes}

@@ -222,18 +222,49 @@ func (f *filterReading) ownPaths(recorded []*recordedName) map[string]bool {
 	return own
 }
 
+// namesakePaths returns the keys of the unnamed pages' paths that spell a name of the filter, as /pricing does Pricing.
+// It leaves out the names that some page call has.
+func (f *filterReading) namesakePaths(recorded []*recordedName) map[string]bool {
+	if f.match.Call != audience.Page {
+		return nil
+	}
+	unused := make(map[string]bool)
+	for i, name := range f.match.Names {
+		if !spelling.IsURL(name) && !isPattern(name) && f.keys[i] != "" {
+			unused[f.keys[i]] = true
+		}
+	}
+	for _, n := range recorded {
+		delete(unused, n.ofName.key)
+	}
+	if len(unused) == 0 {
+		return nil
+	}
+	paths := make(map[string]bool)
+	for _, n := range recorded {
+		if !spelling.IsURL(n.name) {
+			continue
+		}
+		if words := strings.ReplaceAll(n.ofName.key, "/", " "); unused[spelling.NameKey(words)] {
+			paths[n.ofName.key] = true
+		}
+	}
+	return paths
+}
+
 // misreading returns the finding about the names that the filter misses, or nil.
 func (f *filterReading) misreading(table *nameTable) *misreading {
 	if len(f.match.Names) == 0 {
 		return nil
 	}
 	t, recorded := new(readingCounts), table.byCall[f.match.Call]
-	own := f.ownPaths(recorded)
+	own, namesakes := f.ownPaths(recorded), f.namesakePaths(recorded)
 	var meant, others []*recordedName
 	for _, n := range recorded {
 		selected := f.selects(n)
 		unnamed := spelling.IsURL(n.name) && own[n.ofName.key]
-		missed := !selected && (unnamed || f.means(n)) && !f.tellsApart(n.name)
+		namesake := namesakes[n.ofName.key] || namesakes[n.ofPath.key]
+		missed := !selected && (unnamed || namesake || f.means(n)) && !f.tellsApart(n.name)
 		t.count(selected, selected || missed, n.count)
 		if missed {
 			t.missed.add(n.shown(f), n.count)

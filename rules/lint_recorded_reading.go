@@ -19,6 +19,7 @@ type secondReading struct {
 	// reported are the comparisons that may have findings, including those of filters and rows.
 	reported []*comparisonReading
 	names    nameTable
+	compiler celCompiler
 	// spent is the work done on values, less an allowance for each message. Beyond workMax, messages are skipped.
 	spent         int
 	ignoresStrays bool
@@ -299,6 +300,7 @@ func (b *readingBuilder) filter(m *audience.Match, at site) *filterReading {
 		c.paths = []checkedPath{newCheckedPath(w.Path)}
 		f.where = append(f.where, c)
 	}
+	b.equalities(f)
 	b.filters = append(b.filters, f)
 	b.names.readsPaths = b.names.readsPaths || (m.Call == audience.Page && len(m.Names) > 0)
 	return f

@@ -112,14 +112,14 @@ func misreadBlanksDatesAndNames() []misreadCase {
 			`{event: A, where: {v: {exists: true}}}`, blanks,
 			`v wrongly matches 4 of 5 values, such as "", so people enter wrongly: write blank: false in place of exists`,
 		},
-		{`{trait: v, exists: false}`, blanks, `the trait v misses 4 of 4 values, such as "": write blank: true in place of exists`},
+		{`{trait: v, exists: false}`, blanks, `the trait v misses the 4 of 5 values that are blank, such as "": write blank: true in place of exists`},
 		{
 			`{event: A, where: {v: {neq: ""}}}`, valuesOf("v", `"x"`, `null`),
 			`v wrongly matches 1 of 2 values, such as a missing one, so people enter wrongly: write blank: false in place of neq`,
 		},
 		{
 			`{changed: v, from: {exists: false}, within: 1d}`, blanks,
-			`the earlier value of v misses 4 of 4 values, such as "": write from: {blank: true} and to: {blank: false}`,
+			`the earlier value of v misses the 4 of 5 values that are blank, such as "": write from: {blank: true} and to: {blank: false}`,
 		},
 		{
 			`{trait: v, between: [2025-11-01, 2025-11-30]}`, days,
@@ -146,6 +146,10 @@ func misreadBlanksDatesAndNames() []misreadCase {
 			`page /a misses 1 of 1 views, such as those named "A": add "A" to its names`,
 		},
 		{`{page: Home}`, []string{pageCall("Home", "/"), pageCall("", "/")}, `page Home misses 1 of 2 views, such as "/": add "/" to its names`},
+		{
+			`{page: Our Plans}`, []string{pageCall("", "/our-plans"), pageCall("", "/our-plans/"), pageCall("Buy", "/our-plans"), pageCall("", "/a")},
+			`page Our Plans misses 3 of 3 views, such as "/our-plans": add "/our-plans", "/our-plans/", "Buy" to its names`,
+		},
 	}
 }
 
@@ -173,36 +177,39 @@ func TestRightRuleOnUntidyDataHasNoMisreading(t *testing.T) {
 	plans, blanks := valuesOf("v", `"pro"`, `"Pro"`), valuesOf("v", `"x"`, `""`)
 	days := valuesOf("v", `"2025-11-01T14:00:00Z"`, `"2025-11-30T14:00:00Z"`)
 	for when, bodies := range map[string][]string{
-		`{trait: v, eq: "5"}`:                                     valuesOf("v", `"5"`, `"-5"`, `-5`),
-		`{trait: v, eq: A-}`:                                      valuesOf("v", `"A-"`, `"A"`, `"A+"`),
-		`{trait: v, eq: aB3xK9}`:                                  valuesOf("v", `"aB3xK9"`, `"ab3xk9"`, `"Ab3Xk9"`),
-		`{trait: video_id, eq: abc}`:                              valuesOf("video_id", `"abc"`, `"ABC"`, `"aBc"`),
-		`{trait: v, eq: a-b@example.com}`:                         valuesOf("v", `"a_b@example.com"`),
-		`{trait: v, contains: US}`:                                valuesOf("v", `"US-East"`, `"business"`),
-		`{trait: v, contains: -pro}`:                              valuesOf("v", `"my product"`),
-		`{trait: v, matches: "^[a-z]+$"}`:                         plans,
-		`{trait: v, eq: pro, ci: false}`:                          plans,
-		`{trait: v, eq: pro, ci: true}`:                           plans,
-		`{trait: v, eq: pro, neq: Pro}`:                           plans,
-		`{any: [{trait: v, eq: pro}, {trait: v, eq: Pro}]}`:       plans,
-		`{changed: v, from: Pro, to: pro, within: 1d}`:            plans,
-		`{event: A, where: {v: pro, kind: other}}`:                plans,
-		`{trait: v, exists: true}`:                                valuesOf("v", `0`, `false`, `null`),
-		`{trait: v, exists: true, ci: false}`:                     blanks,
-		`{trait: v, exists: true, neq: ""}`:                       blanks,
-		`{any: [{trait: v, exists: false}, {trait: v, eq: ""}]}`:  blanks,
-		`{changed: v, to: {exists: true, ci: false}, within: 1d}`: blanks,
-		`{trait: v, between: [2025-11-01, 2025-11-30]}`:           valuesOf("v", `"2025-11-30"`, `"2025-12-01"`),
-		`{trait: v, gte: 2025-11-01, lt: 2025-12-01}`:             days,
-		`{trait: v, after: 2025-11-01}`:                           days,
-		`{trait: v, after: "2025-11-30T00:00:00Z"}`:               days,
-		`{page: /a-b}`:                                            {pageCall("", "/A-B"), pageCall("", "/a_b")},
-		`{page: "*", where: {path: {contains: help}}}`:            {pageCall("", "/Help")},
-		`{page: Cart}`:                                            {pageCall("Cart", "/"), pageCall("Home", "/"), pageCall("", "/")},
-		`{any: [{page: "/blog/*"}, {page: Article}]}`:             {pageCall("Article", "/blog/a")},
-		`{sequence: [{event: order_paid}, {event: Order Paid}]}`:  {`"event":"order_paid"`, `"event":"Order Paid"`},
-		`{event: "Product *"}`:                                    {`"event":"Production Started"`, `"type":"page","name":"product_list"`},
-		`{event: A, per: v, count: 2}`:                            valuesOf("v", `"aB3xK9"`, `"Ab3Xk9"`, `"-5"`, `"5"`),
+		`{trait: v, eq: "5"}`:                                                 valuesOf("v", `"5"`, `"-5"`, `-5`),
+		`{trait: v, eq: A-}`:                                                  valuesOf("v", `"A-"`, `"A"`, `"A+"`),
+		`{trait: v, eq: aB3xK9}`:                                              valuesOf("v", `"aB3xK9"`, `"ab3xk9"`, `"Ab3Xk9"`),
+		`{trait: video_id, eq: abc}`:                                          valuesOf("video_id", `"abc"`, `"ABC"`, `"aBc"`),
+		`{trait: v, eq: a-b@example.com}`:                                     valuesOf("v", `"a_b@example.com"`),
+		`{trait: v, contains: US}`:                                            valuesOf("v", `"US-East"`, `"business"`),
+		`{trait: v, contains: -pro}`:                                          valuesOf("v", `"my product"`),
+		`{trait: v, matches: "^[a-z]+$"}`:                                     plans,
+		`{trait: v, eq: pro, ci: false}`:                                      plans,
+		`{trait: v, eq: pro, ci: true}`:                                       plans,
+		`{trait: v, eq: pro, neq: Pro}`:                                       plans,
+		`{any: [{trait: v, eq: pro}, {trait: v, eq: Pro}]}`:                   plans,
+		`{changed: v, from: Pro, to: pro, within: 1d}`:                        plans,
+		`{event: A, where: {v: pro, kind: other}}`:                            plans,
+		`{trait: v, exists: true}`:                                            valuesOf("v", `0`, `false`, `null`),
+		`{trait: v, exists: true, ci: false}`:                                 blanks,
+		`{trait: v, exists: true, neq: ""}`:                                   blanks,
+		`{any: [{trait: v, exists: false}, {trait: v, eq: ""}]}`:              blanks,
+		`{changed: v, to: {exists: true, ci: false}, within: 1d}`:             blanks,
+		`{trait: v, between: [2025-11-01, 2025-11-30]}`:                       valuesOf("v", `"2025-11-30"`, `"2025-12-01"`),
+		`{trait: v, gte: 2025-11-01, lt: 2025-12-01}`:                         days,
+		`{trait: v, after: 2025-11-01}`:                                       days,
+		`{trait: v, after: "2025-11-30T00:00:00Z"}`:                           days,
+		`{page: /a-b}`:                                                        {pageCall("", "/A-B"), pageCall("", "/a_b")},
+		`{page: "*", where: {path: {contains: help}}}`:                        {pageCall("", "/Help")},
+		`{page: Cart}`:                                                        {pageCall("Cart", "/"), pageCall("Home", "/"), pageCall("", "/")},
+		`{page: Blog}`:                                                        {pageCall("Blog", "/blog/a"), pageCall("", "/blog")},
+		`{page: Help}`:                                                        {pageCall("Contact", "/help"), pageCall("", "/help/a")},
+		`{event: A, where: "properties.v == 'pro' || properties.v == 'Pro'"}`: plans,
+		`{any: [{page: "/blog/*"}, {page: Article}]}`:                         {pageCall("Article", "/blog/a")},
+		`{sequence: [{event: order_paid}, {event: Order Paid}]}`:              {`"event":"order_paid"`, `"event":"Order Paid"`},
+		`{event: "Product *"}`:                                                {`"event":"Production Started"`, `"type":"page","name":"product_list"`},
+		`{event: A, per: v, count: 2}`:                                        valuesOf("v", `"aB3xK9"`, `"Ab3Xk9"`, `"-5"`, `"5"`),
 	} {
 		if got := show(t, NewSightings(parseRule(t, when)), bodies...).Misreadings(); len(got) > 0 {
 			t.Errorf("%s: got %v, want nothing", when, got)
@@ -232,6 +239,8 @@ func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 		{`{trait: v, not_contains: a b}`, valuesOf("v", `"a_b"`), "note"},
 		{`{event: A, per: v, count: 2}`, plans, "note"},
 		{`{event: A, per: v, count: 2}`, valuesOf("v", `""`), "note"},
+		{`{event: A, where: "time > 0.0 && properties.v == 'pro'"}`, plans, "note"},
+		{`{event: A, where: "'Pro' == context.v"}`, plans, "note"},
 		{`{distinct: v, of: A, gte: 2}`, plans, "note"},
 		{`{page: /a, where: "event != ''"}`, []string{pageCall("", "/a"), pageCall("P", "/a"), pageCall("P", "/b")}, "note"},
 	} {
@@ -241,7 +250,7 @@ func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 		}
 		got := "strict"
 		switch d := found[0]; {
-		case d.Note && (d.Edit != nil || strings.Contains(d.Message, "fix the sender")):
+		case d.Note && (d.Edit != nil || strings.Contains(d.Message, "fix the sender") || strings.Contains(d.Message, "lowerAscii()")):
 			got = "note"
 		case d.Lenient:
 			got = "lenient"
@@ -251,6 +260,22 @@ func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 		}
 		if got != tc.want {
 			t.Errorf("%s: got %s for %v, want %s", tc.when, got, found, tc.want)
+		}
+	}
+}
+
+func TestRemedyShowsWhereCiGoes(t *testing.T) {
+	t.Parallel()
+	for when, want := range map[string]string{
+		`{event: A, where: {v: pro}}`:         `write it as v: {eq: "pro", ci: true}; `,
+		`{event: A, where: {v: [pro, team]}}`: `write it as v: {in: [...], ci: true}; `,
+		`{changed: v, to: pro, within: 1d}`:   `write it as to: {eq: "pro", ci: true}; `,
+		`{trait: v, eq: pro}`:                 "",
+	} {
+		want += "if it is meant exactly as written, add ci: false"
+		got := show(t, NewSightings(parseRule(t, when)), valuesOf("v", `"PRO"`)...).Misreadings()
+		if len(got) != 1 || got[0].Remedy != want {
+			t.Errorf("%s: got %v, want the remedy %s", when, got, want)
 		}
 	}
 }

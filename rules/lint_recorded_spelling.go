@@ -298,11 +298,29 @@ func (r *spellingReader) advise(m *misreading) bool {
 	if addsCase {
 		if len(steps) == 0 {
 			m.button = "Ignore case"
+			r.showLongForm(m)
 		}
 		steps, m.changes = append(steps, "add ci: true"), append(m.changes, r.c.site.set("ci", true))
 	}
 	m.advice = strings.Join(steps, ", and ")
 	return len(steps) > 0
+}
+
+// showLongForm shows where ci goes, if the comparison may be written as a bare value or list.
+func (r *spellingReader) showLongForm(m *misreading) {
+	c := r.c
+	key := c.site.path[len(c.site.path)-1]
+	keyed := c.sides != nil || (key == c.of.Path && len(c.site.path) > 2)
+	if !keyed || len(c.of.Operators) != 1 || c.hasRef || c.inCEL {
+		return
+	}
+	switch o := &c.of.Operators[0]; o.Op {
+	case audience.OpEq:
+		m.details = append(m.details, fmt.Sprintf("write it as %s: {eq: %s, ci: true}", key, quotedAll(textOperands(o))))
+	case audience.OpIn:
+		m.details = append(m.details, fmt.Sprintf("write it as %s: {in: [...], ci: true}", key))
+	default:
+	}
 }
 
 func setsPattern(c audience.EditChange) bool {

@@ -69,7 +69,7 @@ a.yaml:13:110: the log has no event Order Cancelled
 a.yaml:15:7: no recorded message has the trait plna
   did you mean "plan"?
 a.yaml:16:7: no recorded message has the trait address.city
-  recorded values: address, born, plan, visits
+  recorded fields: address, born, plan, visits
 a.yaml:18:38: no recorded event Product Viewed has properties.prise
   did you mean "price"?
   the expression fails without it, and is false

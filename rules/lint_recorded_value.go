@@ -178,7 +178,7 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 	case len(names) == 0:
 		d.Remedy = "send it, or check the name"
 	default:
-		d.Remedy = "recorded values: " + strings.Join(names[:min(len(names), 2*samplesMax)], ", ")
+		d.Remedy = "recorded fields: " + strings.Join(names[:min(len(names), 2*samplesMax)], ", ")
 	}
 	return d, true
 }

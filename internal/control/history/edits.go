@@ -90,8 +90,10 @@ func (r *editReview) loss(e *audience.Edit) string {
 		return unknownLoss
 	}
 	var losses []string
+	remedy := ""
 	if from, until := r.furtherLoss(rules.Discards(before, drafted), rules.Discards(before, after)); from < until {
 		losses = append(losses, fmt.Sprintf("loses %s of history, from before %s", period(until-from), minute(time.UnixMilli(until).UTC())))
+		remedy = "; " + lossRemedy(draft, e)
 	}
 	storedChanges, editedChanges := changesOf(stored), changesOf(edited)
 	forgotten := func(c string) bool { return slices.Contains(storedChanges, c) && !slices.Contains(editedChanges, c) }
@@ -104,7 +106,7 @@ func (r *editReview) loss(e *audience.Edit) string {
 	if len(losses) == 0 {
 		return "the edit loses no history"
 	}
-	return "the edit " + strings.Join(losses, ", and ")
+	return "the edit " + strings.Join(losses, ", and ") + remedy
 }
 
 // furtherLoss returns the longest period that a condition loses, other than those that are discarded anyway.

@@ -12,6 +12,10 @@ func TestSuggestedEditSaysWhatItLoses(t *testing.T) {
 	const (
 		paid    = "audience: a\nwhen: {event: A, where: {plan: pro}, within: "
 		nothing = "the edit loses no history"
+		month   = "the edit loses 27d of history, from before 1970-04-08 00:00 UTC"
+		inAny   = `; to keep it, leave this condition as it is, in an "any" group with one for the other spellings`
+		inAll   = `; to keep it, leave this condition as it is, in an "all" group with one for the other spellings`
+		again   = "; to restore it, import the history again after the edit"
 	)
 	ignoreCase := audience.EditChange{Path: strings.Fields("when where plan ci"), Value: true}
 	for name, c := range map[string]struct {
@@ -19,7 +23,15 @@ func TestSuggestedEditSaysWhatItLoses(t *testing.T) {
 		change        audience.EditChange
 		want          string
 	}{
-		"a long window":   {paid + "30d}", "", ignoreCase, "the edit loses 27d of history, from before 1970-04-08 00:00 UTC"},
+		"a long window":  {paid + "30d}", "", ignoreCase, month + inAny},
+		"no event":       {paid + "30d, count: 0}", "", ignoreCase, month + inAll},
+		"two events":     {paid + "30d, count: 2}", "", ignoreCase, month + again},
+		"one event only": {paid + "30d, count: {eq: 1}}", "", ignoreCase, month + again},
+		"fewer values":   {"audience: a\nwhen: {event: A, where: {plan: {neq: pro}}, within: 30d}", "", ignoreCase, month + again},
+		"since": {
+			"audience: a\nwhen: {event: B, since: {event: A, where: {plan: pro}}, within: 30d}", "",
+			audience.EditChange{Path: strings.Fields("when since where plan ci"), Value: true}, month + again,
+		},
 		"a short window":  {paid + "1d}", "", ignoreCase, nothing},
 		"an added name":   {paid + "30d}", "", audience.EditChange{Path: strings.Fields("when event"), Value: []any{"A", "a"}}, nothing},
 		"marked as meant": {paid + "30d}", "", audience.EditChange{Path: ignoreCase.Path, Value: false}, nothing},
@@ -27,7 +39,7 @@ func TestSuggestedEditSaysWhatItLoses(t *testing.T) {
 		"not stored":      {"audience: b\nwhen: {event: B}", paid + "30d}", ignoreCase, ""},
 		"a reference": {
 			"audience: a\nwhen: {all: [{event: A, where: {plan: pro}, within: 5d}, {audience: b}]}\n---\n{audience: b, when: {event: B}}", "",
-			audience.EditChange{Path: strings.Fields("when all 0 where plan ci"), Value: true}, "the edit loses 2d of history, from before 1970-04-08 00:00 UTC",
+			audience.EditChange{Path: strings.Fields("when all 0 where plan ci"), Value: true}, "the edit loses 2d of history, from before 1970-04-08 00:00 UTC" + inAny,
 		},
 		"a change": {
 			"audience: a\nwhen: {changed: plan, to: pro, within: 1d}", "",

@@ -40,7 +40,8 @@ func keepingOwner(dir string, do func() error) error {
 		if older[name] {
 			continue
 		}
-		if err := giveFile(tree, name, owner); err != nil {
+		// The server deletes a removed stream's files in the background, even after it has stopped.
+		if err := giveFile(tree, name, owner); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return errors.Join(failure, fmt.Errorf("%s belongs to the user %d, and this process runs as root, but cannot give that user its new files: %w; "+
 				"before you start the node, run `chown -R %[2]d:%[4]d %[1]s`", dir, owner.Uid, err, owner.Gid))
 		}

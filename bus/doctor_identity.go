@@ -171,7 +171,7 @@ func (s *identitySample) read(ctx context.Context, conn *Conn, inst *Installatio
 		}
 		err = observer.Begin(logsample.Site{
 			Revision: manifest.Revision, Definitions: definitions, Placeholders: manifest.Placeholders(),
-			Idle: inst.Idle, Now: conn.Now(),
+			Idle: inst.Idle, LinkCalls: inst.LinkCalls, Now: conn.Now(),
 		})
 		observed = err == nil
 	}

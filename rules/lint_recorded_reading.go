@@ -20,6 +20,7 @@ type secondReading struct {
 	reported []*comparisonReading
 	names    nameTable
 	compiler celCompiler
+	faults   senderReading
 	// spent is the work done on values, less an allowance for each message. Beyond workMax, messages are skipped.
 	spent         int
 	ignoresStrays bool
@@ -102,6 +103,7 @@ func (r *secondReading) add(d *audience.Definition, attributes map[string]*audie
 	for _, f := range r.filters[firstFilter:] {
 		f.siblings = r.filters[firstFilter:]
 	}
+	r.faults.add(d, r.filters[firstFilter:])
 }
 
 func (b *readingBuilder) entityNames(d *audience.Definition, member string, names []string) {
@@ -349,6 +351,7 @@ func (f *filterReading) subject() string {
 func (r *secondReading) event(ev *Event, decoded func() map[string]any, now int64) {
 	from := origin{key: ev.Key, public: ev.Public, now: now}
 	name := r.names.add(ev, from)
+	r.faults.event(ev, name, decoded, from)
 	if ev.SetsTraits() {
 		r.traits(ev.Traits, from)
 	}
@@ -420,7 +423,7 @@ func (r *secondReading) findings() (ds audience.Diagnostics, explained map[audie
 			ds = append(ds, g.findings(r.ignoresStrays)...)
 		}
 	}
-	return ds, explained
+	return append(ds, r.faults.findings(r.ignoresStrays)...), explained
 }
 
 func anyExplained(all []*comparisonReading, explained map[audience.Place]bool) bool {

@@ -18,7 +18,8 @@ type Site struct {
 	Definitions  []*audience.Definition
 	Placeholders membership.Placeholders
 	Idle         audience.Millis // the session timeout
-	Now          time.Time       // by the servers' clock
+	LinkCalls    bool
+	Now          time.Time // by the servers' clock
 }
 
 // Observer is a further check of the sample that package bus reads for its check of identities.

@@ -84,6 +84,7 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	var all []membership.Published
 	l.Messages, l.Rejected, l.Users = 0, 0, 0
 	l.reading = l.set.SecondReading(l.Checked)
+	l.reading.LinkCalls(l.installation.Settings.LinkCalls)
 	l.complete = make([]bool, l.installation.Settings.Partitions)
 	l.simulatedMembers, l.Initial = make(map[recordKey]bool), make(map[membership.AudienceKey]int)
 	l.finalMembers = make(map[recordKey]bool)

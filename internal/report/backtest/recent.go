@@ -58,7 +58,9 @@ func newLogCheck(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 	if err != nil {
 		return nil, err
 	}
-	return &logCheck{log: r, set: set, sightings: linter(set, definitions)}, nil
+	sightings := linter(set, definitions)
+	sightings.LinkCalls(r.Settings.LinkCalls)
+	return &logCheck{log: r, set: set, sightings: sightings}, nil
 }
 
 // run reads the recent messages and the stored traits. If those are few, or leave a condition unsatisfied, it reads

@@ -58,7 +58,9 @@ type Simulation struct {
 // errors appear when the caller flushes out.
 func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulation {
 	run := newParallelRun(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))
-	return &Simulation{cfg: cfg, source: log, out: out, run: run, reading: cfg.Rules.SecondReading(cfg.Checked)}
+	reading := cfg.Rules.SecondReading(cfg.Checked)
+	reading.LinkCalls(cfg.Sessions.LinkCalls)
+	return &Simulation{cfg: cfg, source: log, out: out, run: run, reading: reading}
 }
 
 // Misreadings returns the values so far that a person would read differently.

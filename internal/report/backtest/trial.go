@@ -41,7 +41,9 @@ type Trial struct {
 
 // NewTrial returns a trial of definitions that are part of set.
 func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
-	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), churn: make(map[membership.AudienceKey]churn)}
+	sightings := set.Sightings(definitions)
+	sightings.LinkCalls(sessions.LinkCalls)
+	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: sightings, churn: make(map[membership.AudienceKey]churn)}
 }
 
 func (t *Trial) count(p *membership.Published) {
@@ -81,6 +83,7 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 
 // ReadRecorded processes an installation's logs from a time in Unix milliseconds.
 func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
+	t.sightings.LinkCalls(r.Settings.LinkCalls)
 	re, err := r.Replay(ctx, t.set, from)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/repeats"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -105,6 +106,7 @@ func (s *sample) Begin(site logsample.Site) error {
 	}
 	s.sightings, s.reading = s.decoder.Sightings(aggregating), s.decoder.SecondReading(active)
 	s.reading.IgnoreStrays()
+	s.reading.LinkCalls(site.LinkCalls)
 	return nil
 }
 
@@ -128,40 +130,23 @@ func usesOf(d *audience.Definition) (uses []use, aggregates, session bool) {
 	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
 		switch c := c.(type) {
 		case *audience.Count:
-			isGoal := d.Goal != nil && c.Place == d.Goal.Match.Place // a user converts once
-			add(&c.Match, c.Within, !isGoal && !testsPresence(c.Count))
+			add(&c.Match, c.Within, repeats.Inflate(d, c))
 			add(c.Since, c.Within, false)
 		case *audience.Aggregate:
 			aggregates = true
-			add(&c.Match, c.Within, c.Kind == audience.Sum || c.Kind == audience.Avg)
+			add(&c.Match, c.Within, repeats.Inflate(d, c))
 			add(c.Since, c.Within, false)
 		case *audience.SessionProperty:
 			session = true
 		case *audience.Sequence:
 			for i := range c.Steps {
 				m := &c.Steps[i].Match
-				repeats := slices.ContainsFunc(c.Steps[:i], func(s audience.Step) bool { return slices.Equal(s.Match.Names, m.Names) })
-				add(m, audience.Window{Session: c.Within.Session}, repeats) // a duration only spans the steps
+				again := slices.ContainsFunc(c.Steps[:i], func(s audience.Step) bool { return slices.Equal(s.Match.Names, m.Names) })
+				add(m, audience.Window{Session: c.Within.Session}, again) // a duration only spans the steps
 			}
 		}
 	})
 	return uses, aggregates, session
-}
-
-// testsPresence reports whether a count's comparison only tells no event from some.
-func testsPresence(operators []audience.Operator) bool {
-	if len(operators) != 1 {
-		return false
-	}
-	n, _ := operators[0].Operand.(float64)
-	switch operators[0].Op {
-	case audience.OpGte, audience.OpLt:
-		return n == 1
-	case audience.OpGt, audience.OpLte, audience.OpEq, audience.OpNeq:
-		return n == 0
-	default:
-		return false
-	}
 }
 
 // End marks the sample as complete, and returns the user ids of which it warns.

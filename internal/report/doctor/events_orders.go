@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/repeats"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -28,7 +29,7 @@ type orders struct {
 	placeholders membership.Placeholders
 	first        map[orderKey]*rules.Event // nil once the order is counted as repeated
 	bytes        int                       // of first
-	repeated     map[eventName]*repeats
+	repeated     map[eventName]*repeatedOrders
 }
 
 type orderKey struct {
@@ -36,15 +37,15 @@ type orderKey struct {
 	id    string
 }
 
-// repeats are the repeated orders of one event name.
-type repeats struct {
+// repeatedOrders are the repeated orders of one event name.
+type repeatedOrders struct {
 	occurrences
 	property string // that has the order's id
 	pairs    [][2]*rules.Event
 }
 
 func newOrders(placeholders membership.Placeholders) *orders {
-	return &orders{placeholders: placeholders, first: make(map[orderKey]*rules.Event), repeated: make(map[eventName]*repeats)}
+	return &orders{placeholders: placeholders, first: make(map[orderKey]*rules.Event), repeated: make(map[eventName]*repeatedOrders)}
 }
 
 func (o *orders) add(ev *rules.Event, name eventName, payload []byte, encoding membership.Encoding, at time.Time) {
@@ -66,7 +67,7 @@ func (o *orders) add(ev *rules.Event, name eventName, payload []byte, encoding m
 	}
 	o.first[key] = nil
 	if o.repeated[name] == nil {
-		o.repeated[name] = &repeats{property: property}
+		o.repeated[name] = &repeatedOrders{property: property}
 	}
 	r := o.repeated[name]
 	r.add(at)
@@ -77,7 +78,7 @@ func (o *orders) add(ev *rules.Event, name eventName, payload []byte, encoding m
 
 // orderID returns the property that identifies an event's order in the Segment spec or in GA4, and its value.
 func orderID(payload []byte, encoding membership.Encoding) (property, id string) {
-	names := slices.DeleteFunc([]string{"order_id", "orderId", "transaction_id"}, func(name string) bool { return !bytes.Contains(payload, []byte(name)) })
+	names := slices.DeleteFunc(repeats.OrderProperties(), func(name string) bool { return !bytes.Contains(payload, []byte(name)) })
 	if len(names) == 0 {
 		return "", ""
 	}
@@ -117,7 +118,7 @@ func (o *orders) findings(uses []use) (found []finding) {
 }
 
 // matchesBoth reports whether a match, whose where may tell the senders apart, takes both copies of some order.
-func (r *repeats) matchesBoth(m *audience.Match) bool {
+func (r *repeatedOrders) matchesBoth(m *audience.Match) bool {
 	matches := func(ev *rules.Event) bool {
 		s := rules.NewSightings([]*audience.Definition{{When: &audience.Count{Match: *m}}})
 		s.Event(ev, r.latest.UnixMilli())

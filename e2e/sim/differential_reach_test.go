@@ -25,10 +25,11 @@ type reachCase struct {
 	firstSent map[string]int64 // by messageId or dedupId
 	users     map[string]bool
 	plain     bool // only devices are merged, and only into users
+	sealed    bool // no further merges
 }
 
-// admits records an event, and reports whether it is neither a retry after an hour nor a public key's attempt to
-// merge a user.
+// admits records an event, and reports whether it is neither a retry after an hour, a public key's attempt to
+// merge a user, nor a merge in a sealed case.
 func (c *reachCase) admits(e *rules.Event) bool {
 	for _, id := range []string{e.MessageID, e.DedupID} {
 		c.firstSent[id] = cmp.Or(c.firstSent[id], c.now)
@@ -41,6 +42,10 @@ func (c *reachCase) admits(e *rules.Event) bool {
 	}
 	c.users[e.UserID] = true
 	others, _ := e.Others()
+	merges := len(others) > 0 && (e.Call == audience.Identify || e.Call == audience.Alias)
+	if c.sealed && merges {
+		return false
+	}
 	return !e.Public && !c.plain || !slices.ContainsFunc(others, func(key membership.UserKey) bool { return c.users[string(key)] })
 }
 
@@ -102,6 +107,7 @@ func drawReachCase(t *testing.T, seed uint64) *reachCase {
 	produce(70)
 	if within == "session" { // the ticks let the last merges finish
 		traffic.SignIns, traffic.Merged = false, true
+		c.sealed = true
 		for range 10 * arrivalMax {
 			c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
 		}

@@ -33,7 +33,7 @@ func (l *userLeaf) shortfall(*Evaluator, audience.Condition, any) string {
 
 func (l *userLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
 
-// affectedBy reports whether being known counts against the rule: whoever receives a history is known.
+// affectedBy reports whether being known counts against the rule: any key that receives a history is known.
 func (l *userLeaf) affectedBy(_ *lingerCheck, _ condIndex, _ int64, p polarity) bool {
 	return p == unknownPolarity || l.known != (p == positive)
 }

@@ -13,7 +13,7 @@
 // A killed server cuts off the clients that were connected to it.
 //
 // Meanwhile a mirror with from: members fills a slow list with 2,000 members, some of whom leave. The list must end
-// equal to its audience, and must never hear of those who had left before.
+// equal to its audience, and must never get those who had left before.
 //
 //	make pipeline FIRST=7 SEEDS=1
 //

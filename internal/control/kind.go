@@ -32,7 +32,7 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
-	// Reloads, if set, reports whether an edit makes a resource load its data anew, and ReloadEffect says what
+	// Reloads, if set, reports whether an edit makes a resource reload its data, and ReloadEffect says what
 	// follows from that. See [Resource.Reloaded].
 	Reloads      func(before, after []byte) bool
 	ReloadEffect string

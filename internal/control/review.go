@@ -125,7 +125,7 @@ func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.D
 	return found
 }
 
-// reloadNotes says what follows from the edits that make a resource load its data anew.
+// reloadNotes says what follows from the edits that make a resource reload its data.
 func (s *Service) reloadNotes(plan *Plan) (found audience.Diagnostics) {
 	for _, w := range plan.writes {
 		kind, err := s.kinds.Find(w.item.Kind)

@@ -23,7 +23,7 @@ func lossRemedy(d *audience.Definition, e *audience.Edit) string {
 }
 
 // countAt returns the count into which an edit's path leads, and the rest of the path. It returns nil for another
-// kind, and below held, which would start anew.
+// kind, and below held, which would restart.
 func countAt(c audience.Condition, path []string) (*audience.Count, []string) {
 	member := func(of []audience.Condition, path []string) (*audience.Count, []string) {
 		i, _ := strconv.Atoi(path[0]) // the edit has been applied, so its path exists

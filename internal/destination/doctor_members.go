@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// mayLackMembers reports whether Usher has created a consumer with that policy, when there were transitions.
+// mayLackMembers reports whether Usher created a consumer with last_per_subject, when there were transitions.
 func mayLackMembers(info *jetstream.ConsumerInfo) bool {
 	began, _ := strconv.ParseUint(info.Config.Metadata[beganKey], 10, 64) // 0 if absent
 	return startedWithList(info) && began > 1                             // no transition has the first sequence

@@ -34,6 +34,9 @@ type WriteKey struct {
 	// ServerOnly names track events that are dropped if they come with this key. A
 	// name that ends in an asterisk matches every name with that prefix.
 	ServerOnly []string `json:"serverOnly,omitempty"`
+	// ServerOnlyTraits names the traits of users and entities that are removed from this key's calls. A
+	// path covers those below it, and may end in an asterisk. A consent's withdrawal always passes.
+	ServerOnlyTraits []string `json:"serverOnlyTraits,omitempty"`
 	// Consent lists consent categories. An event that does not grant all of them
 	// is dropped.
 	Consent []string `json:"consent,omitempty"`

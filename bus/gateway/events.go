@@ -107,6 +107,7 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 			return
 		}
 		reportOf(w).Events = in.outcomes
+		reportOf(w).DroppedTraits = in.droppedTraits
 		writeJSON(w, http.StatusOK, in.response)
 	}
 }

@@ -64,6 +64,8 @@ type intake struct {
 	order    ordering
 	response accepted
 	outcomes map[Outcome]int
+
+	droppedTraits int // see [Report.DroppedTraits]
 }
 
 func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
@@ -96,7 +98,10 @@ func (in *intake) addAll(ctx context.Context, u *upload) error {
 			return errUserAgents
 		}
 		index := i
-		result, why := in.add(&u.Events[i])
+		e := &u.Events[i]
+		e.Normalize(in.src)
+		locked := in.dropTraits(e)
+		result, why := in.add(e)
 		if u.translation != nil {
 			call := &u.translation.Calls[i]
 			index = call.Event
@@ -105,6 +110,9 @@ func (in *intake) addAll(ctx context.Context, u *upload) error {
 			}
 		}
 		in.report(index, result, why)
+		if result == Accepted {
+			in.reportTraits(index, locked)
+		}
 	}
 	if u.translation != nil {
 		for _, drop := range u.translation.Dropped {
@@ -131,7 +139,6 @@ func (in *intake) report(index int, result Result, why *membership.Rejection) {
 }
 
 func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
-	e.Normalize(in.src)
 	if e.OnlyWithdraws() {
 		in.addWithdrawals(e)
 		return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "the call is marked as a withdrawal, so only its withdrawals of declared consents count"}
@@ -188,8 +195,7 @@ func (in *intake) addWithdrawals(e *sdkevent.Event) {
 	}
 	withdrawn := make(map[string]any)
 	for _, name := range in.consents {
-		declared := audience.ConsentValues{Withdrawn: in.withdrawn[name]}.WithDefaults()
-		if value, withdraws := (rules.Consent{ConsentValues: declared}).Withdrawal(ev.Traits[name]); withdraws {
+		if value, withdraws := in.consent(name).Withdrawal(ev.Traits[name]); withdraws {
 			withdrawn[name] = value
 		}
 	}

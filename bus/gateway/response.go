@@ -77,6 +77,8 @@ type Report struct {
 	// Events counts its events by outcome. It is nil unless the request carried
 	// events and succeeded: a client that retries is then not counted twice.
 	Events map[Outcome]int
+	// DroppedTraits counts the server-only traits that were removed from its accepted events.
+	DroppedTraits int
 }
 
 // Outcome says what became of an event, and why.

@@ -355,7 +355,10 @@ func asFlagError(err error) error {
 	var field *control.FieldError
 	switch {
 	case errors.As(err, &field):
-		flag := map[string]string{"name": "NAME", "origins": "--origin", "serverOnly": "--server-only", "consent": "--require-consent", "deduplicateBy": "--deduplicate-by"}[field.Field]
+		flag := map[string]string{
+			"name": "NAME", "origins": "--origin", "serverOnly": "--server-only", "serverOnlyTraits": "--server-only-traits",
+			"consent": "--require-consent", "deduplicateBy": "--deduplicate-by",
+		}[field.Field]
 		return usagef("%s%s", cmp.Or(flag, "--"+field.Field), field.Problem)
 	case control.CodeOf(err) == control.CodeInvalid && !errors.As(err, new(*usageError)):
 		return &usageError{err: err}

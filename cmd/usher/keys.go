@@ -29,6 +29,7 @@ keys and must stay secret.`,
 		Example: `  usher keys create shop --public --origin https://shop.example
   usher keys create backend
   usher keys update shop --drop-crawlers --server-only "Order Completed"
+  usher keys update shop --server-only-traits 'status,plan_*'
   usher keys list
   usher keys revoke shop`,
 	}
@@ -72,6 +73,8 @@ func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
 	f.BoolVar(&key.ParseUserAgent, "parse-user-agent", false, "derive context.device.type, context.browser and context.os from the user agent")
 	f.BoolVar(&key.DropCrawlers, "drop-crawlers", false, "drop events from crawlers and headless browsers")
 	f.StringArrayVar(&key.ServerOnly, "server-only", nil, "drop the track event `NAME` if it comes with this public key; a final * matches any suffix; may be repeated")
+	f.StringSliceVar(&key.ServerOnlyTraits, "server-only-traits", nil,
+		"drop the traits `NAMES`, separated by commas, from this public key's calls; a final * matches any suffix; may be repeated")
 	f.StringArrayVar(&key.Consent, "require-consent", nil, "drop events that do not grant the consent `CATEGORY` in their context; may be repeated")
 	f.StringVar(&key.DeduplicateBy, "deduplicate-by", "", "count a user's events once if they share their name and the value of `PROPERTY`, such as order_id")
 }
@@ -114,13 +117,14 @@ func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
 		return values
 	}
 	for flag, apply := range map[string]func(){
-		"origin":           func() { to.Origins = list(from.Origins) },
-		"rate":             func() { to.Rate = from.Rate },
-		"parse-user-agent": func() { to.ParseUserAgent = from.ParseUserAgent },
-		"drop-crawlers":    func() { to.DropCrawlers = from.DropCrawlers },
-		"server-only":      func() { to.ServerOnly = list(from.ServerOnly) },
-		"require-consent":  func() { to.Consent = list(from.Consent) },
-		"deduplicate-by":   func() { to.DeduplicateBy = from.DeduplicateBy },
+		"origin":             func() { to.Origins = list(from.Origins) },
+		"rate":               func() { to.Rate = from.Rate },
+		"parse-user-agent":   func() { to.ParseUserAgent = from.ParseUserAgent },
+		"drop-crawlers":      func() { to.DropCrawlers = from.DropCrawlers },
+		"server-only":        func() { to.ServerOnly = list(from.ServerOnly) },
+		"server-only-traits": func() { to.ServerOnlyTraits = from.ServerOnlyTraits },
+		"require-consent":    func() { to.Consent = list(from.Consent) },
+		"deduplicate-by":     func() { to.DeduplicateBy = from.DeduplicateBy },
 	} {
 		if f.Changed(flag) {
 			apply()
@@ -188,6 +192,9 @@ func formatKey(key *bus.WriteKey) string {
 	}
 	for _, name := range key.ServerOnly {
 		line += "  --server-only " + strconv.Quote(name)
+	}
+	if len(key.ServerOnlyTraits) > 0 {
+		line += "  --server-only-traits " + strconv.Quote(strings.Join(key.ServerOnlyTraits, ","))
 	}
 	for _, category := range key.Consent {
 		line += "  --require-consent " + strconv.Quote(category)

@@ -69,7 +69,7 @@ func changedOptions(a, b *bus.WriteKey) string {
 		"origins": slices.Equal(a.Origins, b.Origins), "rate": a.Rate == b.Rate,
 		"parseUserAgent": a.ParseUserAgent == b.ParseUserAgent, "dropCrawlers": a.DropCrawlers == b.DropCrawlers,
 		"serverOnly": slices.Equal(a.ServerOnly, b.ServerOnly), "consent": slices.Equal(a.Consent, b.Consent),
-		"deduplicateBy": a.DeduplicateBy == b.DeduplicateBy,
+		"deduplicateBy": a.DeduplicateBy == b.DeduplicateBy, "serverOnlyTraits": slices.Equal(a.ServerOnlyTraits, b.ServerOnlyTraits),
 	} {
 		if !same {
 			names = append(names, name)
@@ -120,10 +120,18 @@ func CheckKey(key *bus.WriteKey) error {
 		return &FieldError{"serverOnly", " applies to public keys: a server key may send every event"}
 	case slices.Contains(key.ServerOnly, ""):
 		return &FieldError{"serverOnly", ": want the name of an event"}
+	case len(key.ServerOnlyTraits) > 0 && !key.Public:
+		return &FieldError{"serverOnlyTraits", " applies to public keys: a server key may set every trait"}
 	case slices.Contains(key.Consent, ""):
 		return &FieldError{"consent", ": want the name of a consent category"}
 	case key.DeduplicateBy != "" && !isPropertyPath(key.DeduplicateBy):
 		return &FieldError{"deduplicateBy", fmt.Sprintf(` %.80q: want the name of one property, such as order_id or order.id, without "properties."`, key.DeduplicateBy)}
+	}
+	for _, path := range key.ServerOnlyTraits {
+		if !IsTraitPattern(path) {
+			const want = `want one trait, such as status or account.tier, without "traits."; a * may only end it`
+			return &FieldError{"serverOnlyTraits", fmt.Sprintf(" %.80q: %s", path, want)}
+		}
 	}
 	for _, origin := range key.Origins {
 		u, err := url.Parse(strings.Replace(origin, "://*.", "://", 1))
@@ -132,6 +140,12 @@ func CheckKey(key *bus.WriteKey) error {
 		}
 	}
 	return nil
+}
+
+// IsTraitPattern reports whether text may be among a key's server-only traits. It refuses the likely mistakes, which
+// would silently lock nothing.
+func IsTraitPattern(text string) bool {
+	return isPropertyPath(text) && !strings.Contains(strings.TrimSuffix(text, "*"), "*")
 }
 
 // isPropertyPath reports whether text is one path that starts at an event's properties.

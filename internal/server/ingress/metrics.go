@@ -17,6 +17,7 @@ type Metrics struct {
 	*prometheus.Registry
 	requests *prometheus.CounterVec
 	events   *prometheus.CounterVec
+	traits   *prometheus.CounterVec
 	duration prometheus.Histogram
 }
 
@@ -31,13 +32,17 @@ func newMetrics() *Metrics {
 			Name: "usher_gateway_events_total",
 			Help: "Events of successful requests by write key name, result (accepted, rejected or dropped) and reason.",
 		}, []string{"key", "result", "reason"}),
+		traits: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "usher_gateway_dropped_traits_total",
+			Help: "Server-only traits that were removed from accepted events, by write key name.",
+		}, []string{"key"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "usher_gateway_ingest_duration_seconds",
 			Help:    "Time from the start of a request until its events were stored.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 3, 10),
 		}),
 	}
-	m.MustRegister(m.requests, m.events, m.duration)
+	m.MustRegister(m.requests, m.events, m.traits, m.duration)
 	return m
 }
 
@@ -46,6 +51,9 @@ func (m *Metrics) Observe(r *gateway.Report) {
 	m.requests.WithLabelValues(r.Key, strconv.Itoa(r.Status), r.Reason).Inc()
 	for outcome, n := range r.Events {
 		m.events.WithLabelValues(r.Key, string(outcome.Result), outcome.Reason).Add(float64(n))
+	}
+	if r.DroppedTraits > 0 {
+		m.traits.WithLabelValues(r.Key).Add(float64(r.DroppedTraits))
 	}
 	if r.Events != nil {
 		m.duration.Observe(r.Duration.Seconds())

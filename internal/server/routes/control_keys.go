@@ -30,17 +30,20 @@ func (r *controlRoutes) addKeys() {
 
 // KeyOptions are the settings of a write key that can be changed. Nil means not given.
 type KeyOptions struct {
-	Origins        []string `json:"origins,omitempty" nullable:"false" maxItems:"1000" doc:"The pages that may use the key; none means all." example:"https://shop.example"`
-	Rate           *int     `json:"rate,omitempty" minimum:"0" doc:"Events per second and gateway; 0 is unlimited."`
-	ParseUserAgent *bool    `json:"parseUserAgent,omitempty"`
-	DropCrawlers   *bool    `json:"dropCrawlers,omitempty"`
-	ServerOnly     []string `json:"serverOnly,omitempty" nullable:"false" maxItems:"1000" doc:"Track events that this public key may not send."`
-	Consent        []string `json:"consent,omitempty" nullable:"false" maxItems:"1000" doc:"Consent categories that each event must grant."`
-	DeduplicateBy  *string  `json:"deduplicateBy,omitempty" doc:"A property. A user's events that share their name and its value count once. Empty is none." example:"order_id"`
+	Origins          []string `json:"origins,omitempty" nullable:"false" maxItems:"1000" doc:"The pages that may use the key; none means all." example:"https://shop.example"`
+	Rate             *int     `json:"rate,omitempty" minimum:"0" doc:"Events per second and gateway; 0 is unlimited."`
+	ParseUserAgent   *bool    `json:"parseUserAgent,omitempty"`
+	DropCrawlers     *bool    `json:"dropCrawlers,omitempty"`
+	ServerOnly       []string `json:"serverOnly,omitempty" nullable:"false" maxItems:"1000" doc:"Track events that this public key may not send."`
+	ServerOnlyTraits []string `json:"serverOnlyTraits,omitempty" nullable:"false" maxItems:"1000" doc:"Traits that this public key may not set. A final * matches any suffix."`
+	Consent          []string `json:"consent,omitempty" nullable:"false" maxItems:"1000" doc:"Consent categories that each event must grant."`
+	DeduplicateBy    *string  `json:"deduplicateBy,omitempty" doc:"A property. A user's events that share their name and its value count once. Empty is none." example:"order_id"`
 }
 
 func (o *KeyOptions) copyTo(key *bus.WriteKey) {
-	for to, from := range map[*[]string][]string{&key.Origins: o.Origins, &key.ServerOnly: o.ServerOnly, &key.Consent: o.Consent} {
+	for to, from := range map[*[]string][]string{
+		&key.Origins: o.Origins, &key.ServerOnly: o.ServerOnly, &key.ServerOnlyTraits: o.ServerOnlyTraits, &key.Consent: o.Consent,
+	} {
 		if from != nil {
 			*to = from
 		}
@@ -67,7 +70,10 @@ type WriteKey struct {
 }
 
 func describeKey(k *bus.WriteKey) *WriteKey {
-	return &WriteKey{k.Name, k.Public, k.Created, KeyOptions{k.Origins, &k.Rate, &k.ParseUserAgent, &k.DropCrawlers, k.ServerOnly, k.Consent, &k.DeduplicateBy}}
+	return &WriteKey{Name: k.Name, Public: k.Public, Created: k.Created, KeyOptions: KeyOptions{
+		Origins: k.Origins, Rate: &k.Rate, ParseUserAgent: &k.ParseUserAgent, DropCrawlers: &k.DropCrawlers,
+		ServerOnly: k.ServerOnly, ServerOnlyTraits: k.ServerOnlyTraits, Consent: k.Consent, DeduplicateBy: &k.DeduplicateBy,
+	}}
 }
 
 // DescribeKeys returns stored keys in the form that lists show, which has no secret.

@@ -43,7 +43,7 @@ type gatewaySnowplowBatch struct {
 type gatewayReceipt struct {
 	Success  bool               `json:"success"`
 	Rejected []gatewayRejection `json:"rejected,omitempty" nullable:"false" doc:"The first invalid events, identity merges and visitor tokens."`
-	Dropped  []gatewayRejection `json:"dropped,omitempty" nullable:"false" doc:"The first events that were dropped, such as by an option of the write key."`
+	Dropped  []gatewayRejection `json:"dropped,omitempty" nullable:"false" doc:"The first events that were dropped or lost traits, such as by an option of the write key."`
 }
 
 type gatewayRejection struct {

@@ -127,6 +127,15 @@ func textOf(value []byte) (string, bool) {
 	}
 }
 
+// memberName returns a name as the decoder reads it, from the text between its quotes.
+func memberName(written []byte) string {
+	if bytes.IndexByte(written, '\\') < 0 && utf8.Valid(written) {
+		return string(written)
+	}
+	name, _ := textOf([]byte(`"` + string(written) + `"`))
+	return name
+}
+
 func quote(text string) []byte {
 	quoted, _ := json.Marshal(text) // cannot fail for a string
 	return quoted

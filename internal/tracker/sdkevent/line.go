@@ -56,12 +56,7 @@ func Timestamp(message []byte) string {
 	}
 	var found []byte
 	eachMember(message, func(name, value []byte) {
-		matches := string(name) == wanted
-		if bytes.IndexByte(name, '\\') >= 0 {
-			text, _ := textOf([]byte(`"` + string(name) + `"`))
-			matches = text == wanted
-		}
-		if matches {
+		if memberName(name) == wanted {
 			found = value
 		}
 	})

@@ -22,6 +22,7 @@
       use: key?.public === false ? 'server' : 'public',
       origins: key?.origins?.join('\n') ?? '',
       serverOnly: key?.serverOnly?.join('\n') ?? '',
+      serverOnlyTraits: key?.serverOnlyTraits?.join('\n') ?? '',
       consent: key?.consent?.join('\n') ?? '',
       deduplicateBy: key?.deduplicateBy ?? '',
       rate: String(key?.rate || ''),
@@ -33,7 +34,11 @@
 
   async function submit() {
     const options: Schemas['KeyOptions'] = {
-      ...(isPublic && { origins: lines(form.origins), serverOnly: lines(form.serverOnly) }),
+      ...(isPublic && {
+        origins: lines(form.origins),
+        serverOnly: lines(form.serverOnly),
+        serverOnlyTraits: lines(form.serverOnlyTraits),
+      }),
       consent: lines(form.consent),
       deduplicateBy: form.deduplicateBy.trim(),
       rate: Number(form.rate),
@@ -68,6 +73,11 @@
         label="Server-only events"
         hint="One on each line. This key may not send them."
         bind:value={form.serverOnly}
+      />
+      <LinesField
+        label="Server-only traits"
+        hint="One on each line, such as status or plan_*. This key may not set them, but may withdraw a consent."
+        bind:value={form.serverOnlyTraits}
       />
     {/if}
     <LinesField

@@ -390,7 +390,11 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 	users := make(map[membership.AudienceKey][]string)
 	for _, user := range slices.Sorted(maps.Keys(s.defs)) {
 		for _, key := range rules.Dependencies(s.defs[user]) {
-			users[key] = append(users[key], string(user))
+			name := string(user)
+			if s.defs[user].Followed() == key {
+				name = "the campaign " + name
+			}
+			users[key] = append(users[key], name)
 		}
 	}
 	var uses audience.Diagnostics

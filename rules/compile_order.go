@@ -48,7 +48,8 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
-	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
+	at := c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
+	c.follow(&c.rs.decisions[at])
 }
 
 // decision compiles a decision's tree, and gives it the next index.

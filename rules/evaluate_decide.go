@@ -30,10 +30,13 @@ type decision struct {
 	caps  []decisionIndex      // those that list the audience
 
 	measurement *measurement // nil without a holdout and a goal
+
+	follows   membership.AudienceKey // see [audience.Definition.Followed]
+	suspended bool                   // the followed audience is paused, a shadow, or itself suspended
 }
 
 func (d *decision) paused() bool {
-	return d.audience.Definition != nil && d.audience.Status == audience.Paused
+	return d.suspended || (d.audience.Definition != nil && d.audience.Status == audience.Paused)
 }
 
 func (d *decision) exitsWithSession() bool {
@@ -142,6 +145,9 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	}
 	if e.waits.direct && rec.raw && !was.raw {
 		rec.waitCause, rec.interrupted = OwnWait, false
+	}
+	if dec.follows != "" && rec.raw && !was.raw {
+		e.followEntry(dec, &rec)
 	}
 	if e.replaced != nil && was.member && was.raw && !rec.raw {
 		rec.interrupted = true

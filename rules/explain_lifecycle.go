@@ -12,6 +12,10 @@ import (
 func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) []membership.Gate {
 	out := []membership.Gate{}
 	a := dec.audience.Definition
+	if dec.suspended {
+		text := fmt.Sprintf("it follows %s, which is not active: it has no members", dec.follows)
+		return append(out, membership.Gate{Rule: "status", Text: text})
+	}
 	if dec.paused() {
 		return append(out, membership.Gate{Rule: "status", Text: "paused: it has no members"})
 	}

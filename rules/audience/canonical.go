@@ -26,6 +26,7 @@ func (d *Definition) Canonical() []byte {
 	canonicalSet(&out, "name", d.Name)
 	canonicalSet(&out, "description", d.Description)
 	canonicalSet(&out, "scope", d.Scope)
+	canonicalSet(&out, "follow", d.Follow)
 	canonicalSet(&out, "everyone", d.Everyone)
 	canonicalSet(&out, "status", [...]string{"", "paused", "shadow"}[d.Status])
 	canonicalSet(&out, "hold_for", d.HoldFor)

@@ -43,6 +43,29 @@ func References(c Condition) []*Membership {
 	return found
 }
 
+// Followed returns the audience that a definition with follow: true follows: the first whose membership its
+// condition requires. It is empty for any other definition.
+func (d *Definition) Followed() membership.AudienceKey {
+	if !d.Follow {
+		return ""
+	}
+	return firstRequired(d.When)
+}
+
+func firstRequired(c Condition) membership.AudienceKey {
+	if m, ok := c.(*Membership); ok && !m.NotMember {
+		return m.Audience
+	}
+	if group, ok := c.(*Group); ok && group.Kind == All {
+		for _, inner := range group.Of {
+			if key := firstRequired(inner); key != "" {
+				return key
+			}
+		}
+	}
+	return ""
+}
+
 // Label names the other audience.
 func (c *Membership) Label() string { return "audience " + string(c.Audience) }
 

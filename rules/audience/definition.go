@@ -19,6 +19,7 @@ type Definition struct {
 	Entity       *Entity // set if the document declares an entity
 	Cap          *Cap    // set if the document declares a cap
 	When         Condition
+	Follow       bool // see [Definition.Followed]
 	Everyone     bool
 	Status       Status
 	HoldFor      Millis

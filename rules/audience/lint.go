@@ -186,7 +186,7 @@ func (l *linter) definition(d *Definition) {
 		l.report(d.When.At(), fmt.Sprintf("the condition of audience %q is never true: it has no members", d.Audience), "change a condition that can never be true")
 	case !t.ever.fails:
 		l.report(d.When.At(), fmt.Sprintf("the condition of audience %q is always true: every user is a member", d.Audience), "change a condition that is always true, or delete the audience")
-	case t.noHistory.holds && !d.Everyone:
+	case t.noHistory.holds && !d.Everyone && d.Followed() == "": // the followed audience has its own warning
 		l.admitsEveryone(d)
 	case t.noSession.holds && !l.sequenced:
 		for _, at := range l.negatedSessions {

@@ -10,7 +10,7 @@ import (
 // definitionKeys are the keys of a document.
 func definitionKeys() []string {
 	return []string{
-		"audience", "name", "description", "scope", "when", "everyone", "status", "hold_for", "linger",
+		"audience", "name", "description", "scope", "when", "follow", "everyone", "status", "hold_for", "linger",
 		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "holdout", "goal", "tests",
 	}
 }
@@ -75,6 +75,8 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 		d.Scope = p.scope(v)
 	case "when":
 		d.When = p.condition(v)
+	case "follow":
+		d.Follow = p.boolean(v, "follow")
 	case "everyone":
 		d.Everyone = p.boolean(v, "everyone")
 	case "status":

@@ -28,26 +28,43 @@ func describeRule(d *audience.Definition) []Line {
 
 // summarizeRule describes an audience's rule in one sentence.
 func summarizeRule(d *audience.Definition) string {
-	var b strings.Builder
-	all := describeRule(d)
-	if d.Scope == "" {
-		b.WriteString("Users who ")
-	} else {
-		b.WriteString("All " + d.Scope + " entities that ")
+	subject := "Users who "
+	if d.Scope != "" {
+		subject = "All " + d.Scope + " entities that "
 	}
-	for i, l := range all {
-		switch {
-		case i == 0:
-		case l.Join != "":
-			b.WriteString(" " + l.Join + " ")
-		case l.Depth > all[i-1].Depth:
-			b.WriteString(": ")
-		default:
+	lines := describeRule(d)
+	if len(lines) > 1 && len(linesUnderFirst(lines)) == len(lines)-1 {
+		return subject + lines[0].Text + ": " + joinLines(lines[1:])
+	}
+	return subject + joinLines(lines)
+}
+
+// joinLines writes lines as running text. Parentheses replace their indentation, to show where a group ends.
+func joinLines(lines []Line) string {
+	var b strings.Builder
+	for len(lines) > 0 {
+		line, inner := lines[0], linesUnderFirst(lines)
+		if line.Join != "" {
+			b.WriteString(" " + line.Join + " ")
+		} else if b.Len() > 0 {
 			b.WriteString(", ")
 		}
-		b.WriteString(l.Text)
+		b.WriteString(line.Text)
+		if len(inner) > 0 {
+			b.WriteString(" (" + joinLines(inner) + ")")
+		}
+		lines = lines[1+len(inner):]
 	}
 	return b.String()
+}
+
+// linesUnderFirst returns the lines that belong to the first one.
+func linesUnderFirst(lines []Line) []Line {
+	end := 1
+	for end < len(lines) && lines[end].Depth > lines[0].Depth {
+		end++
+	}
+	return lines[1:end]
 }
 
 func describeCondition(c audience.Condition, depth int, join string) []Line {
@@ -233,6 +250,8 @@ func describeWindow(w audience.Window) string {
 		return " in this calendar " + string(w.This) + describeZone(w.Zone)
 	case w.Lifetime:
 		return " at any time"
+	case w.Session && w.Last > 0:
+		return " in this session, within " + describeDuration(w.Last)
 	case w.Session:
 		return " in this session"
 	default:

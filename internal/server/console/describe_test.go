@@ -58,6 +58,9 @@ func TestGroupsAndFormulasInWords(t *testing.T) {
 		"{event: Shared, per: {calendar: week, tz: Asia/Tokyo}, groups: 3}":                                       "performed Shared in each of at least 3 calendar weeks in Asia/Tokyo in this session",
 		"{sum: {formula: properties.a * 2.0}, of: Added, per: id, gte: 5, within: 1h}":                            "have a sum of (properties.a * 2.0) in Added within 1 hour that is 5 or more for one value of id",
 		"{changed: plan, to: free, within: 7d}":                                                                   "had their trait plan change to a value that is free within 7 days",
+		"{all: [{none: [{audience: paid}]}, {audience: keen}]}":                                                   "match none of these conditions (are in paid) and are in keen",
+		"{all: [{held: {audience: paid}, for: 1h}, {audience: keen}]}":                                            "have matched this condition continuously for 1 hour (are in paid) and are in keen",
+		"{event: Read, within: {session: true, last: 5m}}":                                                        "performed Read in this session, within 5 minutes",
 		"{not: {session: events, gte: 1}}":                                                                        "are not in a visit",
 		`{sum: {formula: '(event == "Removed" ? -1.0 : 1.0)'}, of: [Added, Removed], per: id, gt: 0, within: 1d}`: "have a product left in their cart, counting Added minus Removed within 1 day",
 	} {

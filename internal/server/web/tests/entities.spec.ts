@@ -49,7 +49,10 @@ test('an entity, its audience and a cap are created by clicks', async ({ page })
   await expect(page).toHaveURL(/audiences\/active$/)
 
   await page.goto(node.console + '#/edit/active')
-  await option(page, 'have a distinct count', 'Remove the time window')
+  await option(page, 'have a distinct count', 'Count at any time')
+  await expect(definition(page)).toContainText('at any time')
+  await option(page, 'have a distinct count', 'Count only this session')
+  await expect(definition(page)).toContainText('in this session')
   await page.getByRole('button', { name: /^Apply as/ }).click()
   await expect(page.getByText('Version 2 is active.')).toBeVisible()
   expect(await stored(page, node, 'active')).toMatchObject({

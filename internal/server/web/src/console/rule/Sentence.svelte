@@ -93,7 +93,7 @@
   }
 
   /** The entries of a line's menu that add or remove its optional parts. */
-  function optionsOf({ path, may }: Line): [string, () => void][] {
+  function optionsOf({ path, may, step }: Line): [string, () => void][] {
     const c = mappingAt(path)
     const factors = factorsOf(c.sum)
     const edit = (change: (text: string) => string, next?: string) => () => {
@@ -101,7 +101,7 @@
       close(next ?? true)
     }
     return may.flatMap((key): [string, () => void][] => {
-      const { add, drop, initial } = additions[`${path[0]}.${key}`] ?? additions[key]!
+      const { add, drop, initial } = additions[`${step ? 'step' : path[0]}.${key}`] ?? additions[key]!
       switch (key) {
         case 'where':
         case 'some':
@@ -111,6 +111,12 @@
         case 'per':
           if ('per' in c) return [[drop!, edit((t) => remove(remove(t, [...path, 'groups']), [...path, 'per']))]]
           return [[add, edit((t) => set(t, [...path, key], initial), key)]]
+        case 'within': {
+          const isDefault = (c.within ?? 'session') === 'session'
+          const toggle: [string, () => void] = isDefault ? [add, edit((t) => set(t, [...path, key], initial), key)] : [drop!, edit((t) => remove(t, [...path, key]))]
+          if (step || c.within === 'lifetime') return [toggle]
+          return [toggle, ['Count at any time', edit((t) => set(t, [...path, key], 'lifetime'))]]
+        }
         case 'factor':
           if (factors) return [[drop!, edit((t) => set(t, [...path, 'sum'], factors[0]))]]
           return isFactor(c.sum) ? [[add, edit((t) => set(t, [...path, 'sum'], product(String(c.sum), 'quantity')), key)]] : []

@@ -67,10 +67,11 @@ export const settingChips: [text: string, key: string, value: unknown][] = [
 
 /** The optional parts of a line, with the menu entries that add and remove them. */
 export const additions: Record<string, { add: string; drop?: string; initial?: unknown }> = {
-  count: { add: 'Set frequency', drop: 'Remove the frequency', initial: 2 },
+  count: { add: 'Set frequency', drop: 'Require once or more', initial: 2 },
   where: { add: 'Filter by property' },
   some: { add: 'Filter by field' },
-  within: { add: 'Set time window', drop: 'Remove the time window', initial: '10m' },
+  within: { add: 'Set time window', drop: 'Count only this session', initial: '10m' },
+  'step.within': { add: 'Set time window', drop: 'Remove this step’s time limit', initial: '10m' },
   since: { add: 'Count since an event', drop: 'Count regardless of other events', initial: '' },
   from: { add: 'Require an earlier value', drop: 'Accept any earlier value', initial: null },
   to: { add: 'Require a new value', drop: 'Accept any new value', initial: null },

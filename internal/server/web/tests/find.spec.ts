@@ -1,5 +1,7 @@
 import { expect, test } from '@playwright/test'
+import { inspector } from './accessible'
 import { Node } from './node'
+import { createAdmin } from './steps/builder'
 import { button, field, search } from './steps/operate'
 
 test('a user is found by address, which stays out of the URL', async ({ page }) => {
@@ -16,7 +18,7 @@ test('a user is found by address, which stays out of the URL', async ({ page }) 
   await page.goto(node.console)
 
   await search(page, 'ann@example.com')
-  await expect(page.getByText('addresses cannot be found until their traits are indexed')).toBeVisible()
+  await expect(page.getByText('An administrator can switch it on')).toBeVisible()
   node.run('find', '--index', 'email')
   await button(page, 'Search').click()
   await expect(page).toHaveURL(/#\/people\/ann$/)
@@ -34,4 +36,23 @@ test('a user is found by address, which stays out of the URL', async ({ page }) 
   await expect(page.getByRole('list', { name: 'Record of the address' })).toContainText('Blocked on every channel')
   await expect(page.getByRole('list', { name: 'Matching users' }).getByRole('link')).toHaveText(['ann'])
   expect(urls.filter((url) => url.includes('example.com'))).toEqual([])
+})
+
+test('a search for a channel’s address says who can switch that on, and how', async ({ page }) => {
+  await using node = await new Node().start()
+  const inspect = inspector(page)
+  node.apply('{channel: email, url: "https://mail.example/send", address: {trait: mail}, consent: none}')
+  node.run('publish', 'ann', JSON.stringify({ type: 'identify', traits: { mail: 'ann@example.com' } }))
+  await page.goto(node.console)
+  await search(page, 'ann@example.com')
+  const index = page.getByRole('form', { name: 'Address index' })
+  await expect(index).toContainText('A channel sends to the trait mail.')
+  await expect(index).toContainText(/Only an administrator can .*usher find --index/)
+  await inspect('find-off')
+
+  await createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  await search(page, 'ann@example.com')
+  await field(page, 'Indexed traits').fill('mail')
+  await button(page, 'Save').click()
+  await expect(page).toHaveURL(/#\/people\/ann$/)
 })

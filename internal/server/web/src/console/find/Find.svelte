@@ -55,7 +55,7 @@
     if (!refused && isKey && !users.length) location.hash = person(address)
     else if (!refused && !isKey && users.length === 1 && users[0]!.trusted) location.hash = person(users[0]!.key)
     else if (!result && !isKey)
-      status = 'No user has this ID, and addresses cannot be found until their traits are indexed.'
+      status = 'No user has this ID, and search by address is off. An administrator can switch it on below.'
     else
       [found, status] = [{ address, isKey, result: { ...result, users } }, isKey || users.length ? '' : nobody(address)]
   }
@@ -89,6 +89,10 @@
 
   function submit(event: SubmitEvent) {
     event.preventDefault()
+    searchText()
+  }
+
+  function searchText() {
     if (text.trim()) location.hash = search(text.trim())
   }
 </script>
@@ -116,7 +120,7 @@
     {/if}
     {#if record}<AddressRecord {record} />{/if}
   </form>
-  <IndexedTraits />
+  <IndexedTraits saved={searchText} />
 </div>
 
 <style>

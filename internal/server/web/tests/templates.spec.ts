@@ -1,4 +1,5 @@
 import { expect, test } from '@playwright/test'
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -270,6 +271,53 @@ test('a review request asks which property is the ID of an order', async ({ page
   await expect(page.getByTestId('state')).toHaveText('Running')
   expect(node.run('get', 'entity/order')).toContain('id: ref')
 })
+
+for (const [kind, call] of Object.entries({
+  events: { type: 'track', event: 'story_viewed' },
+  pages: { type: 'page', name: 'Story' },
+})) {
+  test(`a news site that sends ${kind} is first offered the template for readers`, async ({ page }) => {
+    await using receiver = await startReceiver()
+    await using node = await new Node().start('--destination-allow-private', receiver.host)
+    const inspect = inspector(page)
+    node.apply(`{channel: email, url: "http://${receiver.host}/send", address: {trait: mail}, consent: none}`)
+    node.run('publish', 'ann', JSON.stringify({ ...call, userId: 'ann' }))
+    node.run('publish', 'ann', JSON.stringify({ type: 'identify', userId: 'ann', traits: { mail: 'ann@example.com' } }))
+    await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+    await page.goto(`${node.console}#/launch`)
+    await field(page, 'Channel').selectOption('email')
+    const cards = page.getByRole('group', { name: 'Templates' }).getByRole('button')
+    await expect(cards.filter({ hasNotText: 'Found no event' })).toHaveText([/^Lapsed reader/, /^Your own rule/])
+    await inspect(`templates-news-${kind}`)
+    await cards.first().click()
+    await expect(page.getByTestId('schedule')).toContainText('7 days after the end of a visit')
+    await expect(page.getByTestId('sends')).toContainText('nothing')
+    await inspect(`template-reader-${kind}`)
+    await expect(page.locator('p.warning, p.failure')).toHaveText(kind === 'pages' ? [/every page view counts/] : [])
+    await button(page, 'Launch').click()
+    await expect(page.getByTestId('state')).toHaveText('Running')
+
+    const reading = kind === 'pages' ? { page: 'Story' } : { track: 'story_viewed' }
+    const reader = (...times: string[]) => ({
+      traits: { mail: 'ann@example.com' },
+      timeline: times.map((at) => ({ at, ...reading })),
+    })
+    const tests = [
+      { ...reader('0s', '1d'), expect: [] },
+      {
+        ...reader('0s', '1d', '2d', '8d'),
+        expect: [
+          { at: '15d30m', entered: true },
+          { at: '22d', exited: true },
+        ],
+      },
+    ]
+    const file = join(node.data, 'reader.yaml')
+    writeFileSync(file, `${node.run('get', 'lapsed-reader')}\ntests: ${JSON.stringify(tests)}`)
+    const { status, stdout, stderr } = spawnSync(process.env.USHER!, ['test', file], { encoding: 'utf8' })
+    expect(status, stdout + stderr).toBe(0)
+  })
+}
 
 test('the sentence and the question follow the rule', () => {
   const channel = { channel: 'email', limit: { count: 2, within: '7d' } } as Channel

@@ -1,13 +1,13 @@
 <script lang="ts">
   import { listed } from '../rule/sentence'
-  import { missing, ownRule, roles, type Site, templates } from './templates'
+  import { missing, offered, roles, type Site } from './templates'
 
   /** Offers the templates, and says which of them the site's events do not fit. */
   let { site, choose }: { site: Site; choose: (name: string) => void } = $props()
 </script>
 
 <div role="group" aria-label="Templates">
-  {#each [...templates, ownRule] as template (template.name)}
+  {#each offered(site) as template (template.name)}
     {@const lacking = missing(template, site).map((role) => roles[role][1].toLowerCase())}
     <button class="card" onclick={() => choose(template.name)}>
       <b>{template.name}</b>

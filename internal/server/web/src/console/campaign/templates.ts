@@ -20,6 +20,7 @@ export const roles = {
   cancelled: ['Order Cancelled', 'Cancelling an order'],
   reviewed: ['Product Reviewed', 'Writing a review'],
   signedUp: ['Signed Up', 'Signing up'],
+  read: ['Article Read', 'Reading an article'],
 } as const
 
 export type Role = keyof typeof roles
@@ -51,6 +52,11 @@ export class Site {
 
   sends(role: Role): boolean {
     return this.names.includes(this.events[role])
+  }
+
+  /** Reports whether page views stand in for a role's event. Many publishers send nothing else. */
+  usesPagesFor(role: Role): boolean {
+    return role === 'read' && !this.sends(role) && this.seen.some((n) => n.type === 'page')
   }
 
   with(role: Role, name: string): Site {
@@ -230,6 +236,21 @@ function winBack(site: Site, address: string): Mapping {
   return afterVisit(site, address, [lapsed], { max_entries: onceIn('180d') }, greeting(site))
 }
 
+function lapsedReader(site: Site, address: string): Mapping {
+  const byPages = site.usesPagesFor('read')
+  const reading = byPages ? { page: '*' } : { event: site.events.read }
+  const settings = { hold_for: '7d', max_entries: onceIn('60d') }
+  return {
+    ...afterVisit(site, address, [{ ...reading, count: 3, within: '21d' }], settings, {}),
+    goal: byPages ? undefined : { ...reading, within: '7d' }, // the form's goal is an event
+  }
+}
+
+const unusableForReaders = (site: Site): string[] =>
+  site.usesPagesFor('read')
+    ? ['No event for reading an article was found, so every page view counts, and there is no goal.']
+    : []
+
 const emptied = 'people who empty their cart get the message too'
 
 export const templates: Template[] = [
@@ -290,6 +311,15 @@ export const templates: Template[] = [
     endsWithOrder: true,
     definition: winBack,
   },
+  {
+    name: 'Lapsed reader',
+    description: 'Invites regular readers back when they have stayed away for a week.',
+    note: 'Readers who have already lapsed get nothing.',
+    needs: ['read'],
+    uses: {},
+    unusable: unusableForReaders,
+    definition: lapsedReader,
+  },
 ]
 
 export const ownRule: Template = {
@@ -301,7 +331,14 @@ export const ownRule: Template = {
 }
 
 /** Returns the events that a template needs and the site does not send. */
-export const missing = (template: Template, site: Site): Role[] => template.needs.filter((role) => !site.sends(role))
+export const missing = (template: Template, site: Site): Role[] =>
+  template.needs.filter((role) => !site.sends(role) && !site.usesPagesFor(role))
+
+/** Returns the templates that fit a site, then the empty rule, then the others. */
+export function offered(site: Site): Template[] {
+  const fitting = templates.filter((template) => !missing(template, site).length)
+  return [...fitting, ownRule, ...templates.filter((template) => !fitting.includes(template))]
+}
 
 /** Returns a new audience. The launch gives it its key and name. */
 export const audienceText = (definition: Mapping): string =>

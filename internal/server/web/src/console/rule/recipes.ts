@@ -77,6 +77,7 @@ const synonyms: Record<string, RegExp> = {
     /^((user|customer)?(signedup|signup|registered)|(account|customer)created|created?account)$|^(signup|registration)completed?$|^completed?registration$/,
   'Product Viewed': /^view(ed)?(item|product|content)$|^(item|product)view(ed)?$/,
   'Products Searched': /^(products?|site)?search(ed)?$/,
+  'Article Read': /^(article|story|post)(read|view(ed)?|open(ed)?)$|^(read|view(ed)?|open(ed)?)(article|story|post)$/,
   Pricing: /^(pricing|prices|plans)$/,
 }
 

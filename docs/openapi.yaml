@@ -1425,6 +1425,12 @@ components:
             type: string
           maxItems: 1000
           type: array
+        serverOnlyTraits:
+          description: Traits that this public key may not set. A final * matches any suffix.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
       required:
         - name
       type: object
@@ -1496,6 +1502,12 @@ components:
           type: string
         serverOnly:
           description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        serverOnlyTraits:
+          description: Traits that this public key may not set. A final * matches any suffix.
           items:
             type: string
           maxItems: 1000
@@ -1942,6 +1954,9 @@ components:
           format: int64
           minimum: 0
           type: integer
+        follows:
+          description: The audience from which a campaign was launched, and which its own audience follows.
+          type: string
         gaps:
           description: Times that a user's transitions were dropped before the destination read them.
           format: int64
@@ -2015,6 +2030,9 @@ components:
             - disabled
             - paused
             - stopped
+          type: string
+        suspendedBy:
+          description: The followed audience that is paused or a shadow, so that the campaign sends nothing.
           type: string
         throttled:
           description: 429 responses.
@@ -2600,7 +2618,7 @@ components:
       additionalProperties: false
       properties:
         dropped:
-          description: The first events that were dropped, such as by an option of the write key.
+          description: The first events that were dropped or lost traits, such as by an option of the write key.
           items:
             $ref: "#/components/schemas/GatewayRejection"
           type: array
@@ -3106,6 +3124,12 @@ components:
           type: integer
         serverOnly:
           description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        serverOnlyTraits:
+          description: Traits that this public key may not set. A final * matches any suffix.
           items:
             type: string
           maxItems: 1000
@@ -5691,6 +5715,12 @@ components:
           type: integer
         serverOnly:
           description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        serverOnlyTraits:
+          description: Traits that this public key may not set. A final * matches any suffix.
           items:
             type: string
           maxItems: 1000

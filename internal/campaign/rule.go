@@ -81,3 +81,24 @@ func UnsentChanges(d *audience.Definition, all map[membership.AudienceKey]*audie
 	}
 	return ""
 }
+
+// Originals returns the audience that d follows, the one which that follows, and so on, as far as all has them.
+func Originals(d *audience.Definition, all map[membership.AudienceKey]*audience.Definition) (found []*audience.Definition) {
+	for {
+		d = all[d.Followed()]
+		if d == nil || slices.Contains(found, d) { // a file that is being checked may have a cycle
+			return found
+		}
+		found = append(found, d)
+	}
+}
+
+// InactiveOriginal returns the first of an audience's [Originals] that is paused or a shadow, or nil.
+func InactiveOriginal(d *audience.Definition, all map[membership.AudienceKey]*audience.Definition) *audience.Definition {
+	for _, original := range Originals(d, all) {
+		if original.Status != audience.Active {
+			return original
+		}
+	}
+	return nil
+}

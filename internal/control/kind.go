@@ -36,6 +36,8 @@ type Kind struct {
 	// follows from that. See [Resource.Reloaded].
 	Reloads      func(before, after []byte) bool
 	ReloadEffect string
+	// EditWarning, if set, says which part of a change has no effect, or returns the empty string.
+	EditWarning func(Edit) string
 	// AwaitWidened, if set, returns when a stored resource that read one audience reads all of them. See [Reach].
 	AwaitWidened func(context.Context, *bus.Conn, *Resource) error
 	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than

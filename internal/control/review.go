@@ -60,7 +60,11 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	if err != nil {
 		s.log.Warn("renamed and recreated audiences were not reviewed", "err", err)
 	}
-	notes = slices.Concat(notes, lost, s.reloadNotes(plan), ResubscribeWarnings(d.Definitions...))
+	copies, err := s.copiedCarryWarnings(ctx, plan)
+	if err != nil {
+		s.log.Warn("the campaigns' carried fields were not reviewed", "err", err)
+	}
+	notes = slices.Concat(notes, lost, copies, s.editFindings(plan), ResubscribeWarnings(d.Definitions...))
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {
@@ -125,14 +129,24 @@ func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.D
 	return found
 }
 
-// reloadNotes says what follows from the edits that make a resource reload its data.
-func (s *Service) reloadNotes(plan *Plan) (found audience.Diagnostics) {
+// editFindings reports the edits that make a resource reload its data, and those that have no effect.
+func (s *Service) editFindings(plan *Plan) (found audience.Diagnostics) {
 	for _, w := range plan.writes {
 		kind, err := s.kinds.Find(w.item.Kind)
-		if err == nil && w.item.Change == Changed && w.next.Reloaded == w.next.Version {
-			doc := plan.Documents.resource(w.item.Kind, w.item.Name)
+		if err != nil || w.item.Change != Changed {
+			continue
+		}
+		doc := plan.Documents.resource(w.item.Kind, w.item.Name)
+		if w.next.Reloaded == w.next.Version {
 			message := fmt.Sprintf("%s %s: %s", doc.Kind, doc.Name, kind.ReloadEffect)
 			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message, Note: true})
+		}
+		if kind.EditWarning == nil {
+			continue
+		}
+		if warning := kind.EditWarning(w.edit()); warning != "" {
+			message := fmt.Sprintf("%s %s: %s", doc.Kind, doc.Name, warning)
+			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message})
 		}
 	}
 	return found
@@ -183,9 +197,18 @@ func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (
 	if len(changed) == 0 {
 		return nil, nil
 	}
+	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
+	if err != nil {
+		return nil, err
+	}
+	all := byKey(stored)
 	return s.unplanned(ctx, plan, func(r *Resource) (audience.Place, bool) {
+		reads := slices.Concat(r.Audiences, r.Needs)
+		if own := all[r.audience()]; own != nil {
+			reads = append(reads, own.Followed())
+		}
 		at := slices.IndexFunc(changed, func(def *audience.Definition) bool {
-			return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience) || slices.Contains(r.Needs, def.Audience)
+			return len(r.Audiences) == 0 || slices.Contains(reads, def.Audience)
 		})
 		if at < 0 {
 			at = slices.IndexFunc(changed, func(def *audience.Definition) bool {

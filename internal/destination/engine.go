@@ -154,9 +154,6 @@ func (e *Engine) policy() policy {
 	}
 }
 
-// lateInitialSync explains `from: members` on a destination that began without it.
-const lateInitialSync = "`from: members` applies only to a new destination: give it another name, or delete it and apply it again"
-
 // Notice returns a note for the user about where a new destination starts, or the empty string.
 func Notice(d *preset.Config) string {
 	switch {
@@ -263,7 +260,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	consumer, _, err := e.consumer(ctx)
 	if err == nil {
 		if e.cfg.Destination.FromMembers && consumer.CachedInfo().Config.Metadata[beganKey] == "" {
-			e.log.Warn("existing members are not sent", "reason", lateInitialSync)
+			e.log.Warn("existing members are not sent", "reason", catalog.LateFromMembers)
 		}
 		if e.readSwitch(consumer.CachedInfo()) {
 			e.log.Warn("the webhook is paused", "reason", restoreAdvice(e.cfg.Destination.Name, KindWebhook, e.cfg.Destination.Mode))

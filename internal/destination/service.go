@@ -64,7 +64,7 @@ type Service struct {
 	listed   atomic.Pointer[listing]
 	rates    sync.Map // a *channelRate by its name
 	redriven redriven
-	paused   atomic.Pointer[pausedRules]
+	rules    atomic.Pointer[revisionRules]
 	loads    loads
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
@@ -256,7 +256,7 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 		case s.State == StateStopped:
 			s.Problem = r.Problem
 		case cfg.FromMembers && info.Config.Metadata[beganKey] == "":
-			s.Problem = lateInitialSync
+			s.Problem = catalog.LateFromMembers
 		}
 		if s.State == StateDisabled && r.Revision != d.Revision {
 			s.State = StateRunning

@@ -45,6 +45,9 @@ type Status struct {
 	Starting      bool   `json:"starting,omitempty" doc:"It is stopped, but was changed or resumed so recently that a node may be about to run it."`
 	RuleRevision  uint64 `json:"ruleRevision,omitempty" doc:"A trigger sends nothing until this revision of the definitions is live."`
 
+	Follows     usher.AudienceKey `json:"follows,omitempty" doc:"The audience from which a campaign was launched, and which its own audience follows."`
+	SuspendedBy usher.AudienceKey `json:"suspendedBy,omitempty" doc:"The followed audience that is paused or a shadow, so that the campaign sends nothing."`
+
 	MaxAgeSeconds float64 `json:"maxAgeSeconds,omitempty" doc:"A stored trigger skips the entries that have waited longer."`
 
 	Pending     uint64  `json:"pending" doc:"Transitions that are not yet delivered, skipped or dead-lettered."`
@@ -58,7 +61,7 @@ type Status struct {
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
 
-	rulePaused bool // it is a campaign whose audience is paused
+	rulePaused bool // it is a campaign whose audience is paused or suspended
 
 	mayLackMembers bool // see [mayLackMembers]
 }

@@ -6,52 +6,69 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/campaign"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// pausedRules is the audiences that have the status paused in one revision.
-type pausedRules struct {
+// revisionRules is the definitions of one revision.
+type revisionRules struct {
 	revision uint64
-	keys     map[usher.AudienceKey]bool
+	byKey    control.Definitions
 }
 
-// markPausedRules reports a campaign as paused if its audience is, so that it has one state.
+// markPausedRules reports a campaign as paused if nobody can enter its audience, so that it has one state.
 func (s *Service) markPausedRules(ctx context.Context, statuses []Status) {
 	if !slices.ContainsFunc(statuses, func(status Status) bool { return status.Channel != "" }) {
 		return
 	}
-	paused, err := s.pausedAudiences(ctx)
+	all, err := s.newestRules(ctx)
 	if err != nil { // destinations can be managed by a build that cannot read the definitions
 		s.log.Debug("the campaigns' states ignore their audiences", "err", err)
 		return
 	}
 	for i := range statuses {
-		if status := &statuses[i]; status.Channel != "" && paused[status.Audience] {
-			status.State, status.Starting, status.rulePaused = StatePaused, false, true
-			status.Problem = cmp.Or(status.Problem, fmt.Sprintf("its audience is paused, so nobody enters: apply %s without `status: paused`", status.Audience))
-		}
+		statuses[i].addRule(all)
 	}
 }
 
-func (s *Service) pausedAudiences(ctx context.Context) (map[usher.AudienceKey]bool, error) {
+// addRule adds what a campaign's audience, and those that it follows, say about its state.
+func (s *Status) addRule(all control.Definitions) {
+	d := all[s.Audience]
+	if s.Channel == "" || d == nil {
+		return
+	}
+	s.Follows = d.Followed()
+	var problem string
+	switch original := campaign.InactiveOriginal(d, all); {
+	case d.Status == audience.Paused:
+		problem = fmt.Sprintf("its audience is paused, so nobody enters: apply %s without `status: paused`", s.Audience)
+	case original != nil:
+		s.SuspendedBy = original.Audience
+		problem = fmt.Sprintf("it follows the audience %s, which is paused or a shadow, so nobody enters: apply %[1]s without `status`", s.SuspendedBy)
+	default:
+		return
+	}
+	s.State, s.Starting, s.rulePaused = StatePaused, false, true
+	s.Problem = cmp.Or(s.Problem, problem)
+}
+
+func (s *Service) newestRules(ctx context.Context) (control.Definitions, error) {
 	revision, err := s.conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if before := s.paused.Load(); before != nil && before.revision == revision {
-		return before.keys, nil
+	if before := s.rules.Load(); before != nil && before.revision == revision {
+		return before.byKey, nil
 	}
 	_, all, err := s.conn.Definitions().Revision(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
-	now := &pausedRules{revision: revision, keys: make(map[usher.AudienceKey]bool)}
+	now := &revisionRules{revision: revision, byKey: make(control.Definitions, len(all))}
 	for _, d := range all {
-		if d.Status == audience.Paused {
-			now.keys[d.Audience] = true
-		}
+		now.byKey[d.Audience] = d
 	}
-	s.paused.Store(now)
-	return now.keys, nil
+	s.rules.Store(now)
+	return now.byKey, nil
 }

@@ -44,11 +44,14 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 	f.checkScopes()
 	if cfg.Mode == preset.Trigger {
 		for _, d := range f.audiences {
-			f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: d.Audience})
-			f.checkDates(d)
+			for _, rule := range f.withOriginals(d) {
+				f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: rule.Audience})
+				f.checkDates(rule.When, d.Carry)
+				f.checkEntries(rule)
+				f.checkCaps(rule.Audience)
+			}
 			f.checkRule(d)
 		}
-		f.checkCaps()
 	}
 	f.checkConsents()
 	for _, formula := range f.encoder.Formulas() {
@@ -65,6 +68,15 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		}
 	}
 	return f.fit
+}
+
+// withOriginals returns an audience and those that it follows. A destination of all audiences has them already.
+func (f *fitter) withOriginals(d *audience.Definition) []*audience.Definition {
+	own := []*audience.Definition{d}
+	if f.cfg.Audience == usher.AllAudiences {
+		return own
+	}
+	return append(own, campaign.Originals(d, f.definitions)...)
 }
 
 // checkScopes refuses a destination that could reach nobody, or would give its receiver a wrong state.
@@ -95,27 +107,36 @@ func (f *fitter) checkScopes() {
 }
 
 // checkCaps warns of a cap that entries use up although the trigger skips them.
-func (f *fitter) checkCaps() {
+func (f *fitter) checkCaps(key usher.AudienceKey) {
+	if f.cfg.Audience == usher.AllAudiences {
+		return
+	}
 	skips := f.cfg.Channel != "" || f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.NeedsAddress()
 	for _, d := range f.definitions {
-		if skips && d.Cap.Index(f.cfg.Audience) >= 0 {
-			f.warnf("to count only sent messages, use a channel's limit instead", "a cap counts every entry into %s, also one whose message is skipped", f.cfg.Audience)
+		if skips && d.Cap.Index(key) >= 0 {
+			f.warnf("to count only sent messages, use a channel's limit instead", "a cap counts every entry into %s, also one whose message is skipped", key)
 			return
 		}
 	}
 }
 
-// checkRule warns of an audience whose trigger would omit a due message, or send a cancelled one.
-func (f *fitter) checkRule(d *audience.Definition) {
+// checkEntries warns of a max_entries that entries use up although they fire no trigger.
+func (f *fitter) checkEntries(d *audience.Definition) {
 	if campaign.CountsUnsentEntries(d) {
 		f.warnf("add new_entries_only: true to its max_entries",
 			"an entry by a launch, an edit or an import sends nothing, but uses up the frequency cap of %s", d.Audience)
 	}
+}
+
+// checkRule warns of an audience whose trigger would omit a due message, or send a cancelled one.
+func (f *fitter) checkRule(d *audience.Definition) {
 	if campaign.FiresOnBacklog(d, f.definitions) {
 		f.warnf("move most of the wait from the absent step to hold_for",
 			"when events arrive late, %s sends its message before the event that cancels it has arrived", d.Audience)
 	}
-	wantsOne := d.Cooldown > 0 || (d.MaxEntries != nil && d.MaxEntries.Count == 1)
+	wantsOne := slices.ContainsFunc(f.withOriginals(d), func(d *audience.Definition) bool {
+		return d.Cooldown > 0 || (d.MaxEntries != nil && d.MaxEntries.Count == 1)
+	})
 	if path := campaign.UnsentChanges(d, f.definitions); path != "" && !wantsOne {
 		f.warnf("to send each, see docs/reference/recipes.md#a-message-for-each-change; if one is meant, add max_entries with count: 1",
 			"a member of %s enters only once, so further changes of %s send nothing until they have exited", d.Audience, path)
@@ -123,13 +144,13 @@ func (f *fitter) checkRule(d *audience.Definition) {
 }
 
 // checkDates warns of a reminder that carries its upcoming date as of the entry.
-func (f *fitter) checkDates(d *audience.Definition) {
-	audience.Walk(d.When, func(c audience.Condition) {
+func (f *fitter) checkDates(when audience.Condition, carry []audience.Carried) {
+	audience.Walk(when, func(c audience.Condition) {
 		date, ok := c.(*audience.AttributeRef)
 		if !ok || !slices.ContainsFunc(date.Operators, func(o audience.Operator) bool { return o.Op == audience.OpWithinNext }) {
 			return
 		}
-		for _, field := range d.Carry {
+		for _, field := range carry {
 			if ref, ok := field.Value.Of.(*audience.AttributeRef); ok && ref.Path == date.Path && !field.OnChange {
 				f.warnf("add on_change: true to the carried field", "a pending reminder names the old data.%s after that date has moved", field.Name)
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
@@ -108,17 +109,39 @@ func TestOnlyTriggersWarnOfTheirRule(t *testing.T) {
 		{"mirror", "{changed: tracking, within: 1d}", ""},
 		{"mirror", absence + ", max_entries: {count: 1, per: day}", ""},
 	} {
-		const format = "[{audience: a, when: %s}, {destination: d, audience: a, url: 'https://d.example', mode: %s}]"
-		docs, err := parseFile(fmt.Sprintf(format, c.when, c.mode))
-		testutil.Must(t, err)
-		got := ""
-		for _, w := range docs.Warnings(1_800_000) {
-			if !w.Note {
-				got += w.Remedy
+		const format = "[{audience: a, when: %s}, {audience: follower, follow: true, when: {audience: a}}, " +
+			"{destination: d, audience: %s, url: 'https://d.example', mode: %s}]"
+		for _, key := range []string{"a", "follower"} {
+			docs, err := parseFile(fmt.Sprintf(format, c.when, key, c.mode))
+			testutil.Must(t, err)
+			got := ""
+			for _, w := range docs.Warnings(1_800_000) {
+				if !w.Note {
+					got += w.Remedy
+				}
+			}
+			if (got == "") != (c.remedy == "") || !strings.Contains(got, c.remedy) {
+				t.Errorf("a %s of %s, on %s: got the remedy %q, want %q", c.mode, key, c.when, got, c.remedy)
 			}
 		}
-		if (got == "") != (c.remedy == "") || !strings.Contains(got, c.remedy) {
-			t.Errorf("a %s on %s: got the remedy %q, want %q", c.mode, c.when, got, c.remedy)
+	}
+}
+
+func TestAddingFromMembersWarnsUnlessTheDestinationStartsAgain(t *testing.T) {
+	t.Parallel()
+	stored := func(key usher.AudienceKey, setting string) *control.Resource {
+		spec := fmt.Appendf(nil, "{destination: d, url: 'https://d.example', audience: %s, %s}", key, setting)
+		return &control.Resource{Audiences: []usher.AudienceKey{key}, Spec: spec}
+	}
+	for before, want := range map[*control.Resource]bool{
+		stored("a", "mode: trigger"): true,
+		stored("a", "mode: mirror"):  true,
+		stored("a", "from: members"): false,
+		stored("b", "mode: mirror"):  false,
+	} {
+		got := Resource().EditWarning(control.Edit{Before: before, After: stored("a", "from: members")})
+		if (got != "") != want {
+			t.Errorf("after %s: got %q, want a warning: %t", before.Spec, got, want)
 		}
 	}
 }

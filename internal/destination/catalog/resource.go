@@ -16,7 +16,7 @@ import (
 // Resource returns the kind of stored resource that destinations are. Changing one without a channel
 // needs the admin scope, because it sends personal data out of the installation.
 func Resource() control.Kind {
-	kind := control.Kind{Name: Kind, Admin: true, Limit: checkLimits, AwaitWidened: awaitWidened}
+	kind := control.Kind{Name: Kind, Admin: true, Limit: checkLimits, AwaitWidened: awaitWidened, EditWarning: editWarning}
 	kind.Parse = func(file string, src []byte) (control.Spec, error) {
 		cfg, err := Parse(file, src)
 		if err != nil {
@@ -41,6 +41,21 @@ func Resource() control.Kind {
 		return spec, nil
 	}
 	return kind
+}
+
+// LateFromMembers explains `from: members` on a destination that began without it.
+const LateFromMembers = "`from: members` applies only to a new destination: give it another name, or delete it and apply it again"
+
+// editWarning warns of an edit that adds `from: members` to a destination which continues where it is.
+func editWarning(edit control.Edit) string {
+	loads := func(r *control.Resource) bool {
+		cfg, err := Parse(r.Name, r.Spec)
+		return err == nil && cfg.FromMembers
+	}
+	if edit.KeepsPosition() && loads(edit.After) && !loads(edit.Before) {
+		return "existing members are not sent, because " + LateFromMembers
+	}
+	return ""
 }
 
 // needs returns the required audience, and the attributes that the formulas name.

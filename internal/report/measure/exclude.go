@@ -69,6 +69,8 @@ func newExcluded(definitions []*audience.Definition, measured *audience.Definiti
 	switch {
 	case in.reads[measured.Audience]:
 		why = fmt.Sprintf("it depends on being in %s, which held-out users never are", measured.Audience)
+	case key == measured.Followed():
+		why = fmt.Sprintf("everybody who enters %s is in it", measured.Audience)
 	case d.Scope != measured.Scope:
 		why = fmt.Sprintf("it must have the same scope as %s", measured.Audience)
 	case d.Status != audience.Active:

@@ -19,6 +19,7 @@ type facts struct {
 	now      *membership.Explanation
 	launched int64
 	entries  []destination.Delivery // newest first
+	original *facts                 // about the audience that the rule follows, or nil
 	// explainAt replays the log up to an instant, which may be in the future. It returns nil if that fails.
 	explainAt func(at int64) *membership.Explanation
 }
@@ -42,7 +43,10 @@ const (
 // judge tells the latest story: that of the last entry, unless the person has set out for another since.
 func (f *facts) judge() verdict {
 	last := f.lastEntry()
-	began := f.began(f.rule.When)
+	var began int64
+	for of := f; of != nil; of = of.original {
+		began = max(began, f.began(of.rule.When))
+	}
 	next := f.nextEntry()
 	unsettled := last != nil && (last.Outcome == destination.OutcomePending || !last.OpenUntil.IsZero())
 	movedOn := next != nil || (last != nil && !f.now.Member && began > last.At.UnixMilli())
@@ -98,6 +102,7 @@ func (f *facts) noOwner() verdict {
 // withoutEntry says why the person's latest activity has led to no entry so far.
 func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 	enrollment := f.Enrollments[f.rule.Audience]
+	inactive := campaigns.InactiveOriginal(f.rule, f.all)
 	switch {
 	case f.Expired, f.Seq == 0 && f.LastMessage == 0:
 		return verdict{code: NoRecord, text: say("Nothing is stored under this ID: it has had no activity, or was erased, or has expired")}
@@ -105,6 +110,8 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 		return verdict{code: Inactive, text: say("The campaign's rule is paused, so nobody enters")}
 	case f.rule.Status == audience.Shadow:
 		return verdict{code: Inactive, text: say("The campaign's rule runs as a shadow, which sends nothing")}
+	case inactive != nil:
+		return verdict{code: Inactive, text: say("The campaign's audience {} is not active, so nobody enters", inactive.Audience)}
 	case enrollment.HeldOut:
 		return verdict{code: HeldOut, text: say("Held out since {} for comparison, and gets none of this campaign's messages", instant(enrollment.At))}
 	case f.ownerless():
@@ -113,6 +120,8 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 		return f.scheduled(next)
 	case f.now.Member:
 		return verdict{code: Unknown, text: say("Entered at {}, but whether a message was sent is not recorded", instant(*f.now.Since))}
+	case f.original != nil && !f.original.now.Member:
+		return f.outsideOriginal()
 	}
 	if v, ok := f.gated(f.now); ok {
 		return v
@@ -127,6 +136,14 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 	return v
 }
 
+// outsideOriginal describes somebody who is no member of the followed audience, and for whom no entry is scheduled.
+func (f *facts) outsideOriginal() verdict {
+	if next := f.original.nextEntry(); next != nil { // so the campaign's own holdout or rule keeps them out
+		return f.atDue(next.At+int64(f.rule.HoldFor), say(stillWaiting))
+	}
+	return f.original.withoutEntry(nil)
+}
+
 // scheduled describes an entry that is still to come.
 func (f *facts) scheduled(next *membership.Ahead) verdict {
 	due := instant(next.At)
@@ -138,8 +155,10 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 	case f.State == destination.StatePaused:
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}, but sending is paused", due)}
 	}
-	if gate := limitOf(f.now); gate != nil && f.now.When.True {
-		return verdict{code: Capped, text: say("{}, so the next message is due at {}", limitText(gate), due), detail: gate.Text}
+	for of := f; of != nil; of = of.original {
+		if gate := limitOf(of.now); gate != nil && of.now.When.True {
+			return verdict{code: Capped, text: say("{}, so the next message is due at {}", limitText(gate), due), detail: gate.Text}
+		}
 	}
 	if f.Channel == "" {
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", due)}

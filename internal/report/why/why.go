@@ -144,7 +144,7 @@ func (r *Reader) campaigns(ctx context.Context, only membership.AudienceKey, ent
 		if d == nil || s.Kind != destination.KindStored || s.Mode != preset.Trigger {
 			continue
 		}
-		if (only == "" || only == s.Audience) && (entity == "" || entity == d.Scope) {
+		if (only == "" || only == s.Audience || only == d.Followed()) && (entity == "" || entity == d.Scope) {
 			all = append(all, campaign{*s, d.Scope})
 		}
 	}
@@ -234,7 +234,28 @@ func (g *gatherer) judge(ctx context.Context, c *campaign, p *person) (verdict, 
 	f.explainAt = func(at int64) *membership.Explanation {
 		return g.replay(ctx, p.Inspection, now, at)
 	}
+	if err := g.addOriginal(ctx, f); err != nil {
+		return verdict{}, err
+	}
 	return f.judge(), nil
+}
+
+// addOriginal adds the facts about the audience that a rule follows. If the definitions have changed meanwhile, it
+// adds none, because the explanation would be of another rule.
+func (g *gatherer) addOriginal(ctx context.Context, f *facts) error {
+	rule := f.all[f.rule.Followed()]
+	if rule == nil {
+		return nil
+	}
+	now, err := g.Explain(ctx, past.Question{Key: f.Key, Audience: rule.Audience, Ahead: true})
+	if err != nil || now.Revision != f.now.Revision {
+		return err
+	}
+	original := *f
+	original.rule, original.now = rule, now
+	original.explainAt = func(at int64) *membership.Explanation { return g.replay(ctx, f.Inspection, now, at) }
+	f.original = &original
+	return g.addOriginal(ctx, f.original)
 }
 
 func (v verdict) answer(c *campaign, key membership.UserKey) Answer {

@@ -49,14 +49,41 @@ func clock(hhmm string) time.Time {
 // entry is delivered at once, and with a holdout everybody is held out.
 func play(t *testing.T, rule, story string, until int64) *facts {
 	t.Helper()
-	parsed, err := rules.Parse("", []byte("{audience: a, "+rule+"}"))
+	return playAudience(t, "a", rule, story, until)
+}
+
+// playFollower is play for a campaign that was launched from the rule's audience.
+func playFollower(t *testing.T, key membership.AudienceKey, rule, story string, until int64) *facts {
+	t.Helper()
+	f := playAudience(t, key, rule, story, until)
+	f.original = play(t, rule, story, until)
+	return f
+}
+
+// playAudience returns the facts about "a", which has the rule, or about its followers "plain" and "measured".
+func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, until int64) *facts {
+	t.Helper()
+	const follows = "follow: true, when: {audience: a}"
+	const format = "[{audience: a, %s}, {audience: plain, %s}, {audience: measured, %s}]"
+	parsed, err := rules.Parse("", fmt.Appendf(nil, format, rule, follows, follows+holdout))
 	testutil.Must(t, err)
-	set, err := rules.Compile(1, []audience.Versioned{{Definition: parsed[0], Version: 1}})
+	all := make(map[membership.AudienceKey]*audience.Definition)
+	var versioned []audience.Versioned
+	for _, d := range parsed {
+		all[d.Audience] = d
+		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
+	}
+	set, err := rules.Compile(1, versioned)
 	testutil.Must(t, err)
-	f := &facts{campaign: &campaign{Status: destination.Status{Channel: "email"}}, person: &person{Inspection: new(actors.Inspection)}, rule: parsed[0]}
+	f := &facts{campaign: &campaign{Status: destination.Status{Channel: "email"}}, person: &person{Inspection: new(actors.Inspection)}, rule: all[key], all: all}
+	heldOut := key
+	if all[key].Holdout == nil {
+		heldOut = "a"
+	}
 	var ahead []membership.Ahead
-	run := dryrun.New(set.HoldingOut("a"), session.Config{}, func(p *membership.Published) {
+	run := dryrun.New(set.HoldingOut(heldOut), session.Config{}, func(p *membership.Published) {
 		switch at := time.UnixMilli(p.Position.At); {
+		case p.Audience != key:
 		case p.Position.At > until:
 			ahead = append(ahead, membership.Ahead{Audience: p.Audience, Type: p.Kind.String(), At: p.Position.At, Cause: p.Cause, Imported: p.Imported})
 		case p.Kind == membership.Entered:
@@ -83,7 +110,7 @@ func play(t *testing.T, rule, story string, until int64) *facts {
 		f.events = append(f.events, ev)
 	}
 	testutil.Must(t, run.Advance(until))
-	x, _ := run.Explain("ann", until, "a")
+	x, _ := run.Explain("ann", until, key)
 	testutil.Must(t, x.EachEvent(func(ev *membership.ExplainedEvent) error {
 		ev.Name = f.events[ev.Sequence-1].Name
 		return nil
@@ -91,7 +118,7 @@ func play(t *testing.T, rule, story string, until int64) *facts {
 	f.View = run.Session("ann").View()
 	testutil.Must(t, run.Ahead("ann", func() bool { return false }))
 	x.Ahead, f.now = ahead, &x
-	f.explainAt = func(at int64) *membership.Explanation { return play(t, rule, story, at).now }
+	f.explainAt = func(at int64) *membership.Explanation { return playAudience(t, key, rule, story, at).now }
 	return f
 }
 
@@ -159,6 +186,20 @@ func TestSentenceFollowsTheLatestActivity(t *testing.T) {
 	} {
 		if got := sentence(play(t, c.rule, c.story, clock(c.now).UnixMilli())); got != c.want {
 			t.Errorf("%s\nafter %s, at %s:\n got %s\nwant %s", c.rule, c.story, c.now, got, c.want)
+		}
+		want := strings.Replace(c.want, "rule is paused", "audience a is not active", 1)
+		if got := sentence(playFollower(t, "plain", c.rule, c.story, clock(c.now).UnixMilli())); got != want {
+			t.Errorf("a follower of %s\nafter %s, at %s:\n got %s\nwant %s", c.rule, c.story, c.now, got, want)
+		}
+	}
+}
+
+func TestFollowerHasItsOwnHoldout(t *testing.T) {
+	t.Parallel()
+	for _, now := range []string{"10:05", "10:20"} {
+		f := playFollower(t, "measured", reminder, "10:00 Checkout", clock(now).UnixMilli())
+		if f.judge().code != HeldOut {
+			t.Errorf("at %s: got %s, want %s", now, sentence(f), HeldOut)
 		}
 	}
 }

@@ -2347,6 +2347,8 @@ export interface components {
             rate?: number;
             /** @description Track events that this public key may not send. */
             serverOnly?: string[];
+            /** @description Traits that this public key may not set. A final * matches any suffix. */
+            serverOnlyTraits?: string[];
         };
         CreateTokenRequest: {
             /**
@@ -2389,6 +2391,8 @@ export interface components {
             secret: string;
             /** @description Track events that this public key may not send. */
             serverOnly?: string[];
+            /** @description Traits that this public key may not set. A final * matches any suffix. */
+            serverOnlyTraits?: string[];
         };
         CreatedToken: {
             /** Format: date-time */
@@ -2634,6 +2638,8 @@ export interface components {
              * @description Failed requests, except 429 responses.
              */
             failures: number;
+            /** @description The audience from which a campaign was launched, and which its own audience follows. */
+            follows?: string;
             /**
              * Format: int64
              * @description Times that a user's transitions were dropped before the destination read them.
@@ -2688,6 +2694,8 @@ export interface components {
             starting?: boolean;
             /** @enum {string} */
             state: "running" | "throttled" | "outage" | "blocked" | "disabled" | "paused" | "stopped";
+            /** @description The followed audience that is paused or a shadow, so that the campaign sends nothing. */
+            suspendedBy?: string;
             /**
              * Format: int64
              * @description 429 responses.
@@ -3043,7 +3051,7 @@ export interface components {
             flags: components["schemas"]["GatewayFlag"][];
         };
         GatewayReceipt: {
-            /** @description The first events that were dropped, such as by an option of the write key. */
+            /** @description The first events that were dropped or lost traits, such as by an option of the write key. */
             dropped?: components["schemas"]["GatewayRejection"][];
             /** @description The first invalid events, identity merges and visitor tokens. */
             rejected?: components["schemas"]["GatewayRejection"][];
@@ -3278,6 +3286,8 @@ export interface components {
             rate?: number;
             /** @description Track events that this public key may not send. */
             serverOnly?: string[];
+            /** @description Traits that this public key may not set. A final * matches any suffix. */
+            serverOnlyTraits?: string[];
         };
         Latency: {
             /** Format: int64 */
@@ -4557,6 +4567,8 @@ export interface components {
             rate?: number;
             /** @description Track events that this public key may not send. */
             serverOnly?: string[];
+            /** @description Traits that this public key may not set. A final * matches any suffix. */
+            serverOnlyTraits?: string[];
         };
     };
     responses: never;

@@ -12,10 +12,12 @@
   import { count, when } from '../words'
   import Days from './Days.svelte'
   import Destinations from './Destinations.svelte'
+  import Followed from './Followed.svelte'
   import Funnel from './Funnel.svelte'
   import { Funnels } from './funnels.svelte'
   import Meaning from './Meaning.svelte'
   import { messageDrafts } from './messages.svelte'
+  import { definitionOf, Original } from './original.svelte'
   import Pause from './Pause.svelte'
   import Result from './Result.svelte'
   import Rule from './Rule.svelte'
@@ -28,6 +30,7 @@
   let { key }: { key: string } = $props()
 
   const stored = new Latest<Stored>()
+  const original = new Original(() => definitionOf(stored.value?.yaml ?? ''))
   const funnels = new Funnels(() => key)
   const destinations = new Polled(2000, listDestinations)
   let trouble = $state('')
@@ -98,6 +101,7 @@
     <section class="card panel" aria-label="YAML"><pre>{stored.value.yaml}</pre></section>
   {:else if stored.value}
     {#if sends && !shadow}<Days {funnels} {noun} />{/if}
+    <Followed {original} {noun} />
     <Rule stored={stored.value} {noun} />
   {:else if !error}
     <Loading />

@@ -3,13 +3,14 @@
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import type { Latest } from '../manage/request.svelte'
+  import { audience } from '../route.svelte'
   import { who } from '../who.svelte'
   import { stateOfDestination } from './state'
 
   /** The destinations of an audience, apart from its messages. One for all audiences gets none of `entities`. */
   let { key, entities, all }: { key: string; entities: boolean; all: Latest<Status[]> } = $props()
 
-  const own = $derived(all.value?.filter((d) => (d.audience ? d.audience === key : !entities)))
+  const own = $derived(all.value?.filter((d) => (d.audience ? [d.audience, d.follows].includes(key) : !entities)))
   const campaign = $derived(own?.some((d) => d.channel))
 </script>
 
@@ -23,12 +24,17 @@
   </div>
   {#if all.error && live.lost === undefined}<p class="warning" role="status">{all.error}</p>{/if}
   {#if own}
-    {#each own.filter((d) => !d.channel) as d (d.name)}
+    {#each own.filter((d) => !d.channel || d.follows === key) as d (d.name)}
       {@const { tone, label } = stateOfDestination(d)}
       <p class="heading">
         <span>
-          <a href={destination(d.name)}><b>{d.name}</b></a>
-          <span class="quiet">{presetName(d.to)}, {d.mode ?? 'mirror'}</span>
+          {#if d.follows && d.audience}
+            <a href={audience(d.audience)}><b>{live.nameOf(d.audience)}</b></a>
+            <span class="quiet">campaign on {d.channel}</span>
+          {:else}
+            <a href={destination(d.name)}><b>{d.name}</b></a>
+            <span class="quiet">{presetName(d.to)}, {d.mode ?? 'mirror'}</span>
+          {/if}
         </span>
         <span class="tag {tone}">{label}</span>
       </p>

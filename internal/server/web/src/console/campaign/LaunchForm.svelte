@@ -6,8 +6,8 @@
   import type { Status } from '../destinations/words'
   import { live } from '../live.svelte'
   import Dialog from '../manage/Dialog.svelte'
-  import { readFields, textOf, withChanges } from '../manage/document'
-  import { Action, debounced, Latest } from '../manage/request.svelte'
+  import { textOf, withChanges } from '../manage/document'
+  import { Action, debounced, Latest, messageOf } from '../manage/request.svelte'
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
   import { noun, nouns, slugOf } from '../nouns'
@@ -22,19 +22,20 @@
   import { placeholders } from '../rule/recipes'
   import { isBlank, sentence } from '../rule/sentence'
   import Sentence from '../rule/Sentence.svelte'
-  import { type Mapping, plain, read, remove, same, set } from '../rule/text'
+  import { type Mapping, plain, remove, same, set } from '../rule/text'
   import Backtest from './Backtest.svelte'
   import Fit from './Fit.svelte'
+  import Followed from './Followed.svelte'
   import Message from './Message.svelte'
+  import { loadAudience, newFollower, Original } from './original.svelte'
   import Reach from './Reach.svelte'
   import { newAttributes } from './recipient.svelte'
-  import Rule from './Rule.svelte'
   import { type Cap, interrupts, overlap, people, startingEvents } from './schedule'
   import Schedule from './Schedule.svelte'
   import { audienceText, hasAddress, orderId, ownRule, Site, templates } from './templates'
   import Templates from './Templates.svelte'
 
-  /** Stores an audience, its entity and a destination on a channel in one apply. `paused` names channels. */
+  /** Stores a new audience, its entity and a destination on a channel in one apply. `paused` names channels. */
   let {
     channels,
     paused,
@@ -88,10 +89,10 @@
   const fitted = $derived(template === ownRule ? undefined : template)
   const channel = $derived(channels.find((c) => c.channel === channelName))
   const address = $derived(channel?.address.trait ?? 'email')
-  const slug = $derived(slugOf(name).slice(0, 64))
-  const key = $derived(template ? slug : rule)
+  const key = $derived(slugOf(name).slice(0, 64))
   const definition = $derived((plain(draft.doc, []) ?? {}) as Mapping)
-  const complete = $derived(!!definition.when && !(template && sentence(draft.doc).some((l) => l.parts.some(isBlank))))
+  const original = new Original(() => definition)
+  const complete = $derived(!!original.rule?.when && !sentence(draft.doc).some((l) => l.parts.some(isBlank)))
   const carried = $derived(Object.keys(plain(draft.doc, ['carry']) ?? {}))
   const named = $derived(placeholders(draft.text))
   const entity = $derived(template && draft.scope === 'order' && !site.orders ? newOrders() : undefined)
@@ -108,12 +109,8 @@
     template && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name) && !storedTraits.includes(p.name)) : [],
   )
   const entityTraits = $derived(draft.scope ? traits : [])
-  const similar = $derived(
-    (running.value ?? []).filter((r) => r.definition.audience !== key && overlap(definition, r.definition)),
-  )
+  const similar = $derived((running.value ?? []).filter((r) => overlap(original.rule ?? {}, r.definition)))
   const names = (all: { name: string }[]) => all.map((one) => one.name).join(', ')
-  /** Changing a stored holdout or goal would discard its results. */
-  const measured = $derived(['holdout', 'goal'].some((setting) => setting in readFields(draft.stored.yaml)))
   const holdout = $derived(textOf(plain(draft.doc, ['holdout', 'percent'])))
   const goal = $derived(textOf(plain(draft.doc, ['goal', 'event'])))
   /** A template's note says what its own conditions do for lack of history. */
@@ -123,9 +120,13 @@
   const warnings = $derived([
     ...(review.value?.findings ?? []).filter((f) => f.severity === 'warning'),
     ...destinations
-      .filter((d) => d.audience === key && d.mode === 'trigger')
+      .filter((d) => sharesOriginal(d) && d.mode === 'trigger')
       .map((d) => ({ message: `These people already get the message ${d.name}, and would get both` })),
   ])
+
+  function sharesOriginal({ audience, follows }: Status): boolean {
+    return !!original.key && [audience, follows].includes(original.key)
+  }
 
   /** A channel that ignores opt-outs must be chosen deliberately. */
   function defaultChannel(): string {
@@ -165,9 +166,13 @@
     draft = new Draft()
     repeated = 0
     review.value = undefined
-    if (template) draft.text = audienceText(template.definition(site, address))
-    else await draft.load(chosen)
-    name = template ? (fitted?.name ?? '') : draft.name || draft.key
+    name = template ? (fitted?.name ?? '') : `Campaign for ${live.nameOf(chosen)}`
+    const next = draft // the user may choose again while this one loads
+    try {
+      next.text = audienceText(template ? template.definition(site, address) : await newFollower(chosen))
+    } catch (error) {
+      next.trouble = messageOf(error)
+    }
   }
 
   onMount(() => route.of && void choose(route.of))
@@ -186,27 +191,25 @@
   })
 
   $effect(() => {
-    const campaigns = destinations.filter((d) => d.channel === channelName && d.audience).slice(0, comparedMax)
-    const load = async ({ name, audience }: Status) => {
-      const { text } = await rest<Schemas['StoredDefinition']>('GET', `definitions/${audience}`)
-      return { name: live.nameOf(audience ?? name), definition: plain(read(text), []) as Mapping }
-    }
+    const campaigns = destinations
+      .filter((d) => d.channel === channelName && d.audience && !sharesOriginal(d))
+      .slice(0, comparedMax)
+    const load = async ({ audience = '' }: Status) => ({
+      name: live.nameOf(audience),
+      definition: (await loadAudience(audience)).rule,
+    })
     void running.read(() => Promise.all(campaigns.map(load)))
   })
 
   function destinationText(): string {
-    if (!slug) throw new Error('Give the campaign a name with a Latin letter or a digit.')
-    return withChanges('', {}, { destination: slug, audience: key, channel: channelName, map: fieldsOf(rows, true) })
+    if (!key) throw new Error('Give the campaign a name with a Latin letter or a digit.')
+    return withChanges('', {}, { destination: key, audience: key, channel: channelName, map: fieldsOf(rows, true) })
   }
 
   function documents(): string {
-    const text = template ? set(set(draft.text, ['audience'], key), ['name'], name.trim()) : draft.text
-    return [
-      entity && withChanges('', {}, { ...entity }),
-      draft.changed && text,
-      ...newAttributes(rows),
-      destinationText(),
-    ]
+    if (key && key === original.key) throw new Error(`The audience ${key} already exists. Choose another name.`)
+    const text = set(set(draft.text, ['audience'], key), ['name'], name.trim())
+    return [entity && withChanges('', {}, { ...entity }), text, ...newAttributes(rows), destinationText()]
       .filter(Boolean)
       .join('\n---\n')
   }
@@ -214,12 +217,12 @@
   /** Tries the apply, and throws if it would overwrite somebody's work. */
   async function check(text: string, signal?: AbortSignal) {
     const plan = await rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
-    for (const { kind, name, change, version } of plan.items) {
+    for (const { kind, name, change } of plan.items) {
       const replaces = change === 'changed'
-      if (kind === 'destination' ? change !== 'added' : kind === 'audience' && template && replaces) {
+      if (kind === 'destination' ? change !== 'added' : kind === 'audience' && replaces) {
         throw new Error(`The ${kind} ${name} already exists. Choose another name.`)
       }
-      if (replaces && version !== draft.stored.version + 1) {
+      if (replaces) {
         throw new Error(`The ${kind} ${name} was changed by someone else. Reload the page.`)
       }
     }
@@ -241,7 +244,7 @@
   }
 
   async function launchOrAsk(on: Channel) {
-    if (!repeated && !interrupts(definition, on, caps)) return launch()
+    if (!repeated && !interrupts(original.rule ?? definition, on, caps)) return launch()
     await check(documents())
     asking = true
   }
@@ -264,12 +267,11 @@
     {#if !rule}<Templates {site} {choose} />{/if}
     {#if draft.trouble}<p class="warning" role="status">{draft.trouble}</p>{/if}
     {#if fitted}{#key fitted}<Fit template={fitted} {site} {refit} />{/key}{/if}
-    {#if template}
+    <Followed {original} noun={noun(draft.scope)} />
+    {#if draft.text}
       <section class="card" aria-label="Definition">
         {#key draft}<Sentence {draft} first={['event without follow-up', ...firstChips]} />{/key}
       </section>
-    {:else if draft.text}
-      <Rule stored={draft.stored} noun={noun(draft.scope)} />
     {/if}
     {#if draft.text && channel}<Message {channel} {carried} bind:rows draft={documents} />{/if}
   </div>
@@ -294,17 +296,16 @@
             label="Holdout"
             hint={draft.scope
               ? `Not available for ${nouns(draft.scope)}.`
-              : 'They get nothing from this audience, for comparison.'}
+              : 'They get no message from this campaign, for comparison.'}
             bind:value={() => holdout, (n) => measure('holdout', 'percent', Number(n), { new_entries_only: true })}
             options={[...new Set(['', '5', '10', '20', '50', holdout])].map((n) => [n, n ? `${n}%` : 'None'])}
-            disabled={measured || !!draft.scope}
+            disabled={!!draft.scope}
           />
           <TextField
             label="Goal"
-            hint={measured ? 'To change these, edit the audience.' : 'Optional. The event that counts as a success.'}
+            hint="Optional. The event that counts as a success."
             bind:value={() => goal, (event) => measure('goal', 'event', event, { within: '7d' })}
             list="events"
-            disabled={measured}
           />
         </div>
         <datalist id="events">
@@ -343,8 +344,11 @@
       {#if paused.includes(channelName)}
         <p class="warning">The channel {channelName} is paused. Nothing is sent until an administrator resumes it.</p>
       {/if}
+      {#if original.key && (live.row(original.key)?.status ?? 'active') !== 'active'}
+        <p class="warning">Nothing is sent until the audience {live.nameOf(original.key)} is active.</p>
+      {/if}
       {#if similar.length}
-        {@const start = startingEvents(definition).join(' or ')}
+        {@const start = startingEvents(original.rule ?? {}).join(' or ')}
         <p class="warning">Also sent on {channelName} after {start}: {names(similar)}. A person may get both.</p>
       {/if}
       {#if complete && (launching.error || review.error)}
@@ -374,9 +378,6 @@
       This rule can send the message in the middle of a visit, and again soon afterwards.
       {#if repeated}In the backtest, {people(repeated)} would have had two within 30 minutes.{/if}
     </p>
-    <p>
-      To avoid that, {template ? 'give the rule' : 'edit the audience, and give it'} the condition “is not in a visit”, or
-      a frequency cap of once a day.
-    </p>
+    <p>To avoid that, give the rule the condition “is not in a visit”, or a frequency cap of once a day.</p>
   </Dialog>
 {/if}

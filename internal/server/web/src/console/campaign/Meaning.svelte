@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Status } from '../destinations/words'
   import { live } from '../live.svelte'
+  import { audience } from '../route.svelte'
   import { who } from '../who.svelte'
   import { stateOf } from './state'
 
@@ -9,7 +10,8 @@
 
   const { meaning, paused } = $derived(stateOf(messages))
   const row = $derived(live.row(messages[0]?.audience ?? ''))
-  const dilutes = $derived(paused && row?.is.measured && row.status === 'active')
+  const suspendedBy = $derived(messages[0]?.suspendedBy)
+  const dilutes = $derived(paused && !suspendedBy && row?.is.measured && row.status === 'active')
   const channel = $derived(messages.find((m) => m.channelPaused || m.state === 'blocked')?.channel)
 </script>
 
@@ -17,6 +19,7 @@
   <p class="warning" data-testid="meaning">
     {meaning}
     {#if dilutes}They still count in the results, so a long pause dilutes them.{/if}
+    {#if suspendedBy}<a href={audience(suspendedBy)}>Open the audience</a>{/if}
     {#if channel && who.admin}<a href="#/channels/{channel}">Open the channel</a>{/if}
   </p>
 {/if}

@@ -17,6 +17,9 @@
   const review = new Latest<Schemas['ChangeResult'] | undefined>()
   const carried = $derived(draft.doc.errors.length ? [] : Object.keys(plain(draft.doc, ['carry']) ?? {}))
   const edited = $derived(messages.edited.length > 0)
+  const hidesFromPages = $derived(
+    !draft.doc.errors.length && !!plain(draft.doc, ['holdout']) && plain(draft.doc, ['public']) !== false,
+  )
   /** The builder shows the warnings about the rule. */
   const warnings = $derived(
     (edited ? (review.value?.findings ?? []) : []).filter(
@@ -49,6 +52,12 @@
 </script>
 
 <div class="manage edits">
+  {#if hidesFromPages}
+    <p class="notice">
+      Pages can read this audience, and those who are held out are no members there either. To hold back only a message,
+      remove the holdout, and <a href="#/launch/{draft.key}">launch a campaign from this audience</a>.
+    </p>
+  {/if}
   {#each messages.all as message (message.stored.name)}
     {@const { theirs, stored, channel } = message}
     {#if theirs}

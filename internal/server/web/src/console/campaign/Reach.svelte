@@ -7,15 +7,20 @@
   import { without } from '../rule/sentence'
   import { type Mapping, plain } from '../rule/text'
   import { count, number } from '../words'
+  import { followedKey } from './schedule'
 
   /** Counts whom a channel can reach, by previewing audiences that are never stored. */
   let { channel, draft }: { channel: Channel; draft: Draft } = $props()
 
   const counted = new Latest<Forecast | undefined>()
+  const definition = $derived(plain(draft.doc, []) as Mapping)
+  /** The members of an existing audience show what share of later ones can be reached. A new rule often has none. */
+  const ofMembers = $derived(!draft.scope && !!followedKey(definition))
 
   async function reachable({ address, consent, exclude }: Channel, signal: AbortSignal) {
     const all: object[] = [{ trait: address.trait, blank: false }]
     if (consent !== 'none') all.push(await grantedCondition(consent, signal))
+    if (ofMembers) all.push({ audience: 'reach--rule' })
     if (exclude) all.push({ audience: exclude, is: 'not_member' })
     return { audience: 'reach--all', when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
   }
@@ -24,9 +29,7 @@
   const ruleText = $derived.by(() => {
     // A preview cannot join entities with their owners.
     if (draft.scope) return '[]'
-    const rule = draft.stored.version
-      ? { when: { audience: draft.key } }
-      : without(plain(draft.doc, []) as Mapping, 'name', 'holdout', 'goal', 'carry')
+    const rule = ofMembers ? { when: definition.when } : without(definition, 'name', 'holdout', 'goal', 'carry')
     return JSON.stringify([{ ...rule, audience: 'reach--rule' }])
   })
 
@@ -58,12 +61,14 @@
     {@const members = counted.value.audiences['reach--rule']?.enter ?? 0}
     <dl class="figures">
       <div>
-        <dt>of all your users can be reached on {channel.channel}</dt>
+        <dt>
+          of {ofMembers ? `the audience’s ${count(members, 'member')}` : 'all your users'} can be reached on {channel.channel}
+        </dt>
         <dd class="figure">{number(size(counted.value, 'reach--all'))}</dd>
       </div>
     </dl>
     {#if members}
-      <p class:warning={draft.stored.version}>Nothing is sent to the {count(members, 'user')} matching now.</p>
+      <p class:warning={ofMembers}>Nothing is sent to the {count(members, 'user')} matching now.</p>
     {/if}
   {:else}
     <Loading what="Counting people" />

@@ -1,15 +1,22 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import type { Stored } from '../drafts'
   import { capitalized, nouns } from '../nouns'
 
   /** An audience's rule as a sentence, with a line for each condition of a group. */
-  let { stored, noun }: { stored: Stored; noun: string } = $props()
+  let {
+    stored,
+    noun,
+    label = 'Rule',
+    children,
+  }: { stored: Stored; noun: string; label?: string; children?: Snippet } = $props()
 
   const lines = $derived(stored.rule ?? [])
   const opensGroup = (i: number) => (lines[i + 1]?.depth ?? 0) > lines[i]!.depth
 </script>
 
-<section class="card panel" aria-label="Rule">
+<section class="card panel" aria-label={label}>
+  {@render children?.()}
   <p class="rule">
     {#each lines as line, i (i)}
       <span style:padding-left="{24 * line.depth}px">

@@ -25,6 +25,35 @@ const mappings = (value: unknown): Mapping[] => [value].flat().filter(isMapping)
 /** Returns the conditions that all must hold. */
 const required = (when: unknown): Mapping[] => mappings(when).flatMap((c) => (c.all ? required(c.all) : [c]))
 
+const followedCondition = (d: Mapping): Mapping | undefined =>
+  d.follow === true ? required(d.when).find((c) => c.audience && c.is !== 'not_member') : undefined
+
+/** Returns the key of the audience that a definition follows, or the empty string. */
+export const followedKey = (d: Mapping): string => String(followedCondition(d)?.audience ?? '')
+
+function sumOfWaits(a: unknown, b: unknown): unknown {
+  if (!a || !b) return a || b
+  const seconds = Math.round(secondsOf(a) + secondsOf(b))
+  const parts = { d: seconds / 86_400, h: (seconds / 3600) % 24, m: (seconds / 60) % 60, s: seconds % 60 }
+  return Object.entries(parts)
+    .map(([unit, n]) => (n >= 1 ? `${Math.floor(n)}${unit}` : ''))
+    .join('')
+}
+
+/** Joins a follower's conditions, waits and limits with its original's. Only this module can read the result. */
+export function withOriginal(d: Mapping, original: Mapping): Mapping {
+  const longer = (key: string): unknown => (secondsOf(d[key]) > secondsOf(original[key]) ? d[key] : original[key])
+  return {
+    audience: [d.audience, original.audience].flat(),
+    scope: d.scope,
+    when: { all: [original.when, ...required(d.when).filter((c) => c !== followedCondition(d))] },
+    hold_for: sumOfWaits(d.hold_for, original.hold_for),
+    linger: longer('linger'),
+    cooldown: longer('cooldown'),
+    max_entries: [d.max_entries, original.max_entries].flat(),
+  }
+}
+
 const waitsForVisitEnd = (d: Mapping) => required(d.when).some(isNotInVisit)
 
 const scopeOf = (d: Mapping) => (typeof d.scope === 'string' && d.scope !== 'user' ? d.scope : '')
@@ -95,7 +124,8 @@ function rate({ count, per, within }: Mapping): string {
   return `${often} ${within ? `in ${span(within)}` : (periods[String(per)]?.[0] ?? '')}`
 }
 
-const sharedCaps = (d: Mapping, caps: Cap[]) => caps.filter((c) => c.audiences.includes(String(d.audience)))
+const sharedCaps = (d: Mapping, caps: Cap[]) =>
+  caps.filter((c) => [d.audience].flat().some((key) => c.audiences.includes(String(key))))
 
 function frequency(d: Mapping, channel: Channel | undefined, caps: Cap[]): string {
   const scope = scopeOf(d)
@@ -138,7 +168,7 @@ function shortestGap(condition: unknown): number {
 /** Reports whether a rule can message a person in the middle of a visit, and again in the same or the next one. */
 export function interrupts(d: Mapping, channel: Channel, caps: Cap[]): boolean {
   if (scopeOf(d) || waitsForVisitEnd(d)) return false
-  const limits = mappings([d.max_entries, channel.limit, ...sharedCaps(d, caps).map((c) => c.max_entries)])
+  const limits = mappings([...mappings(d.max_entries), channel.limit, ...sharedCaps(d, caps).map((c) => c.max_entries)])
   const spacings = limits.map(({ count, per, within }) =>
     count === 1 ? (periods[String(per)]?.[1] ?? secondsOf(within)) : 0,
   )

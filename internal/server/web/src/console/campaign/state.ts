@@ -73,6 +73,16 @@ function stateOfMessage(message: Status): State {
   const channel = `An administrator has paused the channel ${message.channel}.`
   const paused = { tone: 'slow', paused: true }
   const rule = live.row(message.audience ?? '')?.status
+  if (message.suspendedBy) {
+    const cause = live.row(message.suspendedBy)?.status === 'shadow' ? 'in shadow mode' : 'paused'
+    const sentences = [
+      `The audience ${live.nameOf(message.suspendedBy)} is ${cause}, so nothing is sent until it is active again.`,
+      'People who become due meanwhile get no message, not even later.',
+    ]
+    if (message.paused) sentences.push('The campaign itself is paused too.')
+    if (message.channelPaused) sentences.push(channel)
+    return { ...paused, label: 'Paused with its audience', meaning: sentences.join(' ') }
+  }
   const pausedByRule = message.state === 'paused' && !message.paused && !message.channelPaused
   if (rule === 'paused' || pausedByRule) {
     const meaning =

@@ -108,7 +108,8 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 	}
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
 	return b.sweepTo(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta metadata) error {
-		b.transitionCache.add(strings.Clone(m.Subject), b.decodeMembership(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
+		stored := &storedMessage{Subject: m.Subject, Seq: meta.seq, Time: time.Unix(0, meta.time), Data: m.Data}
+		b.transitionCache.add(strings.Clone(m.Subject), b.decodeMembership(&partition.RegisterKey{}, stored))
 		return nil
 	})
 }

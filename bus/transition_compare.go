@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -25,8 +27,10 @@ type comparisonQueue struct {
 type comparison struct {
 	p       int
 	scan    int
+	details bool
 	each    func(partition.RegistersCompared)
 	compare *partition.Comparison
+	found   []partition.Disagreement
 }
 
 // comparedMax is the number of keys reported per batch.
@@ -36,7 +40,7 @@ const comparedMax = 1000
 func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(partition.RegistersCompared)) {
 	b.comparisons.mu.Lock()
 	defer b.comparisons.mu.Unlock()
-	b.comparisons.waiting = append(b.comparisons.waiting, &comparison{p: p, scan: c.Scan, each: each})
+	b.comparisons.waiting = append(b.comparisons.waiting, &comparison{p: p, scan: c.Scan, details: c.Details, each: each})
 	if !b.comparisons.reading {
 		b.comparisons.reading = true
 		b.start(b.compareWaiting)
@@ -69,13 +73,17 @@ func (b *Bus) compareAll(batch []*comparison) error {
 	// Earlier messages are read too. The server would store no transition while it looks for each subject's last
 	// one, which takes over a second for 250,000 records.
 	cfg := consumerConfig{Deliver: deliverAll}
-	err = b.sweep(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
+	err = b.sweep(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
 		key, token, ok := parseRegisterSubject(m.Subject)
 		if !ok {
 			return nil
 		}
 		for _, c := range byPartition[subject.Partition(token, b.inst.Partitions)] {
-			c.compare.Register(key, kindOf(m.Data))
+			last := partition.Register{Kind: kindOf(m.Data), Sequence: meta.seq}
+			if c.details && last.Kind == membership.Entered {
+				last.Details = records.PackJSON(m.Data, meta.time/int64(time.Millisecond))
+			}
+			c.compare.Message(key, last)
 		}
 		return nil
 	})
@@ -86,13 +94,14 @@ func (b *Bus) compareAll(batch []*comparison) error {
 		if err := b.compareSnapshots(c); err != nil {
 			return fmt.Errorf("read the snapshots of partition %d: %w", c.p, err)
 		}
+		c.found = c.compare.Found() // it frees the partition's records
 	}
 	for _, c := range batch {
-		found := c.compare.Found()
+		found := c.found
 		for ; len(found) > comparedMax; found = found[comparedMax:] {
 			c.each(partition.RegistersCompared{Scan: c.scan, Found: found[:comparedMax]})
 		}
-		c.each(partition.RegistersCompared{Scan: c.scan, Found: found, Done: true})
+		c.each(partition.RegistersCompared{Scan: c.scan, Found: found, Missing: c.compare.Missing(), Done: true})
 	}
 	return nil
 }

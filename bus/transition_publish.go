@@ -6,6 +6,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -39,7 +40,7 @@ func (b *Bus) publish(p partition.Publish, done func(partition.Published)) {
 			b.records.indexes.noteUsed(p.Expected, seq)
 			b.onTransitionStored(subj, p)
 		}
-		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
+		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq, At: b.Now().UnixMilli()})
 	})
 }
 
@@ -115,6 +116,9 @@ func (b *Bus) decodeMembership(key *partition.RegisterKey, m *storedMessage) par
 	out.Kind = t.Kind
 	out.Position = t.Position
 	out.Cause = t.Cause
+	if t.Kind == membership.Entered {
+		out.Details = records.PackJSON(m.Data, m.Time.UnixMilli())
+	}
 	return out
 }
 

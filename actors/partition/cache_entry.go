@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -118,6 +120,11 @@ func (e *entry) accepts() bool {
 
 // takesNewInput reports whether an input that arrives now can be sent at once. During an erasure it cannot.
 func (e *entry) takesNewInput() bool { return e.accepts() && e.erasure == nil }
+
+// holdsInput reports whether an input, and not only a query, waits for the actor.
+func (e *entry) holdsInput() bool {
+	return slices.ContainsFunc(e.held, func(h heldInput) bool { return !h.isQuery })
+}
 
 // erasedBy reports whether the user is being erased at or before a sequence of the log.
 func (e *entry) erasedBy(seq uint64) bool { return e.erasure != nil && e.erasure.at.seq <= seq }

@@ -123,6 +123,7 @@ func (uc *userCache) onActivated(in Activated) {
 	s := e.loaded
 	e.loaded = nil
 	e.missedChange = false
+	uc.m.details.onLoaded(e, s)
 	uc.m.publisher.restoreRecords(e, s)
 	uc.m.scanner.onLoaded(e.key, s.Registers)
 	uc.begin(e, e.revisionOf(s), s.Next)
@@ -142,6 +143,7 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	uc.m.editor.sendMissed(e, revision)
 	uc.sendHeld(e)
 	uc.m.sweeper.onActive(e)
+	uc.m.details.onActive(e)
 
 	if e.idle() { // otherwise a step will report a newer deadline
 		uc.m.timers.set(e, next)

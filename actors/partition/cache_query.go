@@ -1,5 +1,7 @@
 package partition
 
+import "github.com/usher-audiences/usher/rules/membership"
+
 // onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
 // state would be stale.
 //
@@ -37,4 +39,40 @@ func (uc *userCache) inspect(e *entry, id uint64) {
 		in.Registers = append(in.Registers, e.records[i].Register)
 	}
 	uc.m.editor.enqueue(e, queuedEffect{effect: in})
+}
+
+// Certainty says whether a user's membership records, as their owner knows them, are those of the stream.
+type Certainty uint8
+
+// The degrees of certainty.
+const (
+	Certain  Certainty = iota
+	InFlight           // a transition may be stored at any moment, or was stored by an earlier owner
+	InDoubt            // a record must be read first, or a reconciliation is unfinished
+)
+
+// Records returns the non-empty membership records of the user of an [Inspect], if they are certain (rule 41).
+// An entry that the stream may have lost has no details.
+func (m *Machine) Records(key membership.UserKey) ([]Register, Certainty) {
+	if m.reconciler.owed || m.reconciler.uncompared {
+		return nil, InDoubt
+	}
+	e := m.cache.entries[key]
+	if e == nil || !e.acked() || e.holdsInput() || e.timer.At() <= m.log.caughtUpAt {
+		return nil, InFlight
+	}
+	var stored []Register
+	for _, r := range e.records {
+		unread := r.Sequence == 0 && r.Kind == membership.Entered
+		if unread || r.ahead() {
+			return nil, InDoubt
+		}
+		if r.mustRead && r.Sequence > m.publisher.verified && !m.reconciler.compared {
+			r.Details = ""
+		}
+		if r.Sequence > 0 && r.Kind != membership.NoTransition {
+			stored = append(stored, r.Register)
+		}
+	}
+	return stored, Certain
 }

@@ -87,6 +87,12 @@ func (uc *userCache) writeCaptured(e *entry) {
 	}
 }
 
+// rewrite saves the snapshot from which a user is being activated, in place of a captured one.
+func (uc *userCache) rewrite(e *entry, s *Snapshot) {
+	e.writing = s
+	uc.writeCaptured(e)
+}
+
 // write stores the captured snapshot, on the condition that the stored one has the storage revision over.
 func (uc *userCache) write(e *entry, over uint64) {
 	e.save = writing

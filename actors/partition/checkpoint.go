@@ -182,7 +182,7 @@ func (cp *checkpointer) wanted(at logPos) bool {
 	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() {
 		return true
 	}
-	if at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
+	if at.evaluation != cp.stored.Evaluation || cp.m.reconciler.owedBySuccessor() != cp.stored.Uncompared {
 		return true
 	}
 	for _, x := range cp.m.eraser.byKey { // the order does not matter
@@ -202,7 +202,7 @@ func (cp *checkpointer) recordAt(at logPos) Checkpoint {
 		Revision:   at.revision,
 		Taken:      at.accepted.set(),
 		Evaluation: at.evaluation,
-		Uncompared: cp.m.reconciler.uncompared,
+		Uncompared: cp.m.reconciler.owedBySuccessor(),
 		Transition: cp.m.publisher.last,
 		Losses:     cp.m.publisher.losses,
 		Nobody:     cp.m.eraser.unlisted,

@@ -68,6 +68,8 @@ func describe(e partition.Effect) string {
 		return describeAlarm(e)
 	case partition.Inspect:
 		return fmt.Sprintf("inspect key=%s id=%d registers=%d unavailable=%t", e.Key, e.ID, len(e.Registers), e.Unavailable)
+	case partition.CompareRegisters:
+		return fmt.Sprintf("CompareRegisters{Scan:%d}", e.Scan)
 	case partition.Forgotten:
 		return fmt.Sprintf("Forgotten{ID:%d Unavailable:%t}", e.ID, e.Unavailable)
 	default:

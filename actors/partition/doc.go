@@ -29,6 +29,7 @@
 //	publish.go            publisher     how a transition is stored exactly once
 //	publish_defer.go                    how old members' transitions yield to visitors'
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
+//	publish_details.go    detailFiller  what an upgrade adds to snapshots for pages
 //	merge.go              merger        how identity merges and copies cross partitions
 //	edit.go               editor        how a change of definitions reaches a stored user
 //	edit_append.go        appender      which revision the log gets next

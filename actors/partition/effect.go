@@ -276,7 +276,10 @@ type Forgotten struct {
 // CompareRegisters asks for the keys whose stored snapshot and membership records disagree:
 // [RegistersCompared]. The result may include keys that are being written, and keys with an undecodable
 // snapshot.
-type CompareRegisters struct{ Scan int }
+type CompareRegisters struct {
+	Scan    int
+	Details bool // also find the details that snapshots lack
+}
 
 // Reconciled answers [Reconcile]. Ended is the number of membership records that a transition repaired.
 // Unavailable is as in [Inspect].

@@ -208,6 +208,7 @@ type Published struct {
 	Attempt  uint64
 	Outcome  Outcome
 	Seq      uint64
+	At       int64 // when it was acknowledged, Unix milliseconds
 }
 
 // RegisterRead answers [ReadRegister], from the stream's leader. A zero Last.Sequence means that the
@@ -293,9 +294,10 @@ type Reconcile struct{ ID uint64 }
 // RegistersCompared answers [CompareRegisters], in any number of batches; Done
 // ends them.
 type RegistersCompared struct {
-	Scan  int // of the effect it answers
-	Found []Disagreement
-	Done  bool
+	Scan    int // of the effect it answers
+	Found   []Disagreement
+	Missing []MissingDetails
+	Done    bool
 }
 
 func (Start) isInput()             {}

@@ -40,6 +40,8 @@ type logReader struct {
 	opened   bool   // LogOpened has arrived
 	goal     uint64 // the log's last sequence at that time
 	caughtUp bool   // every message up to goal is done; it stays set
+	// caughtUpAt is the ingestion time then. Earlier owners may have fired any deadline up to it.
+	caughtUpAt int64
 
 	started   bool           // a message was read, or a loss confirmed; no later message is checked for a gap
 	suspected *suspectedLoss // nil unless a loss is being confirmed

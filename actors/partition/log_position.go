@@ -68,6 +68,7 @@ func (lr *logReader) noteCaughtUp() {
 		return
 	}
 	lr.caughtUp = true
+	lr.caughtUpAt = lr.read.logTime
 	if lr.m.cfg.Reconcile || lr.m.reconciler.uncompared {
 		lr.m.reconciler.request(false)
 	}

@@ -34,6 +34,7 @@ type Machine struct {
 	rebuilder   rebuilder
 	publisher   publisher
 	reconciler  reconciler
+	details     detailFiller
 	merger      merger
 	ruleSets    ruleSetCache
 	appender    appender
@@ -70,6 +71,7 @@ func New(cfg Config) *Machine {
 	m.rebuilder = rebuilder{m: m}
 	m.publisher = publisher{m: m}
 	m.reconciler = reconciler{m: m}
+	m.details = detailFiller{m: m, loading: make(map[membership.UserKey]MissingDetails)}
 	m.merger = merger{m: m, outboxes: make(map[int]*outbox)}
 	m.ruleSets = newRuleSetCache(m)
 	m.appender = appender{m: m}
@@ -170,6 +172,7 @@ func (m *Machine) settle() {
 	m.eraser.pump()
 	m.eraser.pumpDropped()
 	m.reconciler.pump()
+	m.details.pump()
 	m.checkpoints.earlyRound()
 	m.checkpoints.pump()
 	m.merger.pump()

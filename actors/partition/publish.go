@@ -3,6 +3,7 @@ package partition
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -130,6 +131,7 @@ func (pb *publisher) noteStored(e *entry, r *memberRecord, in Published) {
 	r.Register = Register{
 		Audience: r.Audience, Shadow: r.Shadow, Sequence: in.Seq,
 		N: r.N + 1, Kind: t.Kind, Position: t.Position, Cause: t.Cause,
+		Details: records.Pack(t, in.At),
 	}
 	pb.reportMove(e.key, &r.Register, true)
 	if in.Seq > pb.last.Sequence {

@@ -18,19 +18,23 @@ type Disagreement struct {
 
 // Comparison finds the keys whose snapshots disagree with their membership records. The caller passes all
 // records of a partition, then all snapshots. It keeps only open records, those that end with an entry: each
-// key once, and 8 bytes per membership.
+// key once, 12 bytes per membership, and any details.
 type Comparison struct {
 	open      keyindex.Map  // the first of each key's links
 	links     []openLink    // the first is unused, so that 0 ends a list
 	audiences []RegisterKey // without Key; the first is unused
 	numbers   map[RegisterKey]uint32
 	found     []Disagreement
+
+	details []string // by link, up to the last that has any
+	missing []MissingDetails
 }
 
 // openLink is a node in the list of a key's open records.
 type openLink struct {
 	audience uint32 // index in Comparison.audiences; 0 once the record is no longer open
 	next     uint32 // index in Comparison.links
+	sequence uint32 // the low bits of the entry's; 0 if unknown
 }
 
 // NewComparison returns an empty comparison.
@@ -41,19 +45,53 @@ func NewComparison() *Comparison {
 // Register notes the kind of a membership record's last message. A later call for the same record replaces
 // it.
 func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
+	c.Message(r, Register{Kind: last})
+}
+
+// Message is [Comparison.Register] that also notes the message's sequence and details.
+func (c *Comparison) Message(r RegisterKey, last Register) {
 	key, audience := string(r.Key), c.number(r)
 	first, _ := c.open.Get(key)
-	i := uint32(first)
-	for i != 0 && c.links[i].audience != audience {
-		i = c.links[i].next
-	}
-	switch {
-	case last == membership.Entered && i == 0:
-		c.open.Set(key, int64(len(c.links)))
-		c.links = append(c.links, openLink{audience: audience, next: uint32(first)})
-	case last != membership.Entered && i != 0:
+	i := c.find(first, audience)
+	if last.Kind != membership.Entered {
 		c.links[i].audience = 0
+		c.setDetails(i, "")
+		return
 	}
+	if i == 0 {
+		i = len(c.links)
+		c.open.Set(key, int64(i))
+		c.links = append(c.links, openLink{audience: audience, next: uint32(first)})
+	}
+	c.links[i].sequence = uint32(last.Sequence)
+	c.setDetails(i, last.Details)
+}
+
+// find returns the link of an audience in the list that begins at first, or 0.
+func (c *Comparison) find(first int64, audience uint32) int {
+	i := int(first)
+	for i != 0 && c.links[i].audience != audience {
+		i = int(c.links[i].next)
+	}
+	return i
+}
+
+func (c *Comparison) setDetails(link int, details string) {
+	for details != "" && len(c.details) <= link {
+		c.details = append(c.details, "")
+	}
+	if link < len(c.details) {
+		c.details[link] = details
+	}
+}
+
+// linkOf returns the link of the entry that a snapshot's record names, or 0 if the stream ends with no such entry.
+func (c *Comparison) linkOf(first int64, r *Register) int {
+	i := c.find(first, c.number(RegisterKey{Audience: r.Audience, Shadow: r.Shadow}))
+	if stored := c.links[i].sequence; stored != 0 && stored != uint32(r.Sequence) {
+		return 0
+	}
+	return i
 }
 
 // number returns the index of the record's audience, which it adds if necessary.
@@ -83,16 +121,39 @@ func (c *Comparison) registers(key membership.UserKey, first int64) (open []Regi
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	in := rules.NewSnapshotReader(data)
 	s := readUpToState(in, len(data))
+	decoded := in.Err() == nil
+	if len(c.details) > 0 {
+		in.Binary() // the state
+		readAfterState(in, &s)
+	}
 	first, _ := c.open.Delete(string(key))
 	open := c.registers(key, first)
 	entered := slices.DeleteFunc(s.Registers, func(r Register) bool { return r.Kind != membership.Entered })
-	notOpen := func(r Register) bool {
-		return !slices.Contains(open, RegisterKey{Audience: r.Audience, Key: key, Shadow: r.Shadow})
-	}
-	if in.Err() != nil || len(entered) != len(open) || slices.ContainsFunc(entered, notOpen) {
+	notOpen := func(r Register) bool { return c.linkOf(first, &r) == 0 }
+	if !decoded || len(entered) != len(open) || slices.ContainsFunc(entered, notOpen) {
 		c.found = append(c.found, Disagreement{Key: key, Registers: open})
+	} else if len(c.details) > 0 {
+		c.noteMissing(key, first, entered)
 	}
 }
+
+// noteMissing collects the details that a snapshot's entries lack.
+func (c *Comparison) noteMissing(key membership.UserKey, first int64, entered []Register) {
+	w := rules.NewSnapshotWriter(nil)
+	for _, r := range entered {
+		if i := c.linkOf(first, &r); r.Details == "" && i < len(c.details) && c.details[i] != "" {
+			w.Uint(r.Sequence)
+			w.Text(c.details[i])
+		}
+	}
+	if len(w.Bytes()) > 0 {
+		c.missing = append(c.missing, MissingDetails{key: key, packed: slices.Clone(w.Bytes())})
+	}
+}
+
+// Missing returns the details that the agreeing snapshots lack, in the order of those. The records of the others are
+// read anyway.
+func (c *Comparison) Missing() []MissingDetails { return c.missing }
 
 // Found returns the keys that disagree, those without a snapshot among them, in
 // the order of keys.
@@ -102,7 +163,8 @@ func (c *Comparison) Found() []Disagreement {
 			c.found = append(c.found, Disagreement{Key: membership.UserKey(key), Registers: open})
 		}
 	}
-	c.open, c.links = keyindex.Map{}, c.links[:1]
+	c.open, c.links = keyindex.Map{}, make([]openLink, 1)
+	c.details = nil
 	slices.SortFunc(c.found, func(a, b Disagreement) int { return cmp.Compare(a.Key, b.Key) })
 	return c.found
 }

@@ -29,6 +29,7 @@ type reconciler struct {
 
 	owed       bool // no reconciliation has finished that began after the last request
 	uncompared bool // see Checkpoint.Uncompared
+	compared   bool // this owner has finished one
 }
 
 // reconciliation is the progress of one run.
@@ -85,7 +86,7 @@ func (rc *reconciler) pump() {
 		}
 		rc.current = &reconciliation{ids: rc.ids, scan: rc.m.newScanID()}
 		rc.ids, rc.requested = nil, false
-		rc.m.emit(CompareRegisters{Scan: rc.current.scan})
+		rc.m.emit(CompareRegisters{Scan: rc.current.scan, Details: rc.uncompared})
 		return
 	}
 	for r.f != nil && len(r.found) > 0 && rc.m.cache.loading < rc.m.cfg.LoadsMax && r.left < rc.m.cfg.SavesMax {
@@ -101,6 +102,7 @@ func (rc *reconciler) finish(unavailable bool) {
 	r := rc.current
 	rc.current = nil
 	rc.uncompared, rc.owed = rc.uncompared && unavailable, rc.requested || unavailable
+	rc.compared = rc.compared || !unavailable
 	for _, id := range r.ids {
 		rc.m.emit(Reconciled{ID: id, Ended: r.repaired, Unavailable: unavailable})
 	}
@@ -125,6 +127,7 @@ func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 		return
 	}
 	r.found = append(r.found, in.Found...)
+	rc.m.details.enqueue(in.Missing)
 	if !in.Done {
 		return
 	}
@@ -232,6 +235,9 @@ func (rc *reconciler) request(saveFirst bool) {
 
 // markUncompared records that another evaluation version may have written membership records.
 func (rc *reconciler) markUncompared() { rc.uncompared = true }
+
+// owedBySuccessor reports whether the next owner must repeat the reconciliation of an upgrade.
+func (rc *reconciler) owedBySuccessor() bool { return rc.uncompared || rc.m.details.working() }
 
 // repeatsLoss notes that a membership record lost data, and reports whether the current
 // reconciliation had already seen such a record. It finds them all, so one alarm is enough.

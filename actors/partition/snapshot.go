@@ -44,6 +44,7 @@ type Register struct {
 	N        uint64
 	Position membership.Position
 	Cause    membership.Cause
+	Details  string // what else a page gets of an entry, encoded; empty if unknown. No decision depends on it
 	Shadow   bool
 	Kind     membership.TransitionKind
 }
@@ -73,8 +74,8 @@ const registersMax = 200_000
 
 // A snapshot is a MessagePack array: version, evaluation, next deadline, revision, inactive since, applied
 // time, applied sequence, losses, life, membership records, state. The state is last so that
-// [DecodeSnapshotHead] can skip it. The trail may follow the array as a byte string; older builds ignore it,
-// and it affects no decision.
+// [DecodeSnapshotHead] can skip it. Byte strings may follow the array: the trail, and then the details of each
+// membership record. Older builds ignore them, and they affect no decision.
 const (
 	snapshotFields = 11
 	registerFields = 9
@@ -98,8 +99,17 @@ func EncodeSnapshot(s *Snapshot) []byte {
 		writeRegister(w, &s.Registers[i])
 	}
 	w.Binary(s.State)
+	detailed := s.Registers
+	for len(detailed) > 0 && detailed[len(detailed)-1].Details == "" {
+		detailed = detailed[:len(detailed)-1]
+	}
 	if len(s.Trail) > 0 {
 		w.Binary(s.Trail)
+	} else if len(detailed) > 0 {
+		w.Binary([]byte{})
+	}
+	for i := range detailed {
+		w.Binary([]byte(detailed[i].Details))
 	}
 	return w.Bytes()
 }
@@ -128,10 +138,18 @@ func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	if s.State = slices.Clone(r.Binary()); r.Err() != nil {
 		return nil, snapshotError(r)
 	}
-	if r.More() {
-		s.Trail = slices.Clone(r.Binary()) // an undecodable trail counts as missing
-	}
+	readAfterState(r, &s)
 	return &s, nil
+}
+
+// readAfterState reads the trail and the details. What is undecodable counts as missing.
+func readAfterState(r *rules.SnapshotReader, s *Snapshot) {
+	if r.More() {
+		s.Trail = append([]byte(nil), r.Binary()...)
+	}
+	for i := 0; i < len(s.Registers) && r.More(); i++ {
+		s.Registers[i].Details = r.Text()
+	}
 }
 
 // DecodeSnapshotHead reads a record's [SnapshotHead], without Key. The error wraps [ErrSnapshot].

@@ -3,9 +3,11 @@ package memory
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -14,6 +16,16 @@ type Transition struct {
 	membership.Published
 	Sequence uint64
 	Time     int64 // Unix nanoseconds
+}
+
+func (t *Transition) storedAt() int64 { return t.Time / int64(time.Millisecond) }
+
+// register describes the transition as the last of its membership record.
+func (t *Transition) register() partition.Register {
+	return partition.Register{
+		Audience: t.Audience, Shadow: t.Shadow, Sequence: t.Sequence, N: t.N, Kind: t.Kind,
+		Position: t.Position, Cause: t.Cause, Details: records.Pack(&t.Transition, t.storedAt()),
+	}
 }
 
 func registerOf(t *membership.Transition) partition.RegisterKey {
@@ -50,6 +62,7 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 		b.stored.registers[p.Register] = len(b.stored.transitions)
 		b.stored.transitions = append(b.stored.transitions, stored)
 		response.Outcome, response.Seq = partition.Stored, stored.Sequence
+		response.At = stored.storedAt()
 	}
 	done(response)
 }
@@ -59,8 +72,7 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 	response := partition.RegisterRead{Register: r.Register, Attempt: r.Attempt}
 	response.Last = partition.Register{Audience: r.Register.Audience, Shadow: r.Register.Shadow}
 	if t := b.last(r.Register); t != nil {
-		response.Last.Sequence, response.Last.N, response.Last.Kind = t.Sequence, t.N, t.Kind
-		response.Last.Position, response.Last.Cause = t.Position, t.Cause
+		response.Last = t.register()
 	}
 	done(response)
 }
@@ -84,7 +96,11 @@ func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(pa
 		token, err := subject.Encode(string(t.Key))
 		if err == nil && subject.Partition(token, len(b.stored.logs)) == p {
 			key := registerOf(&t.Transition)
-			comparison.Register(key, b.last(key).Kind)
+			last := b.last(key).register()
+			if !c.Details {
+				last.Details = ""
+			}
+			comparison.Message(key, last)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.stored.snapshots[p])) {
@@ -93,5 +109,5 @@ func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(pa
 	for batch := range slices.Chunk(comparison.Found(), scanBatch) {
 		each(partition.RegistersCompared{Scan: c.Scan, Found: batch})
 	}
-	each(partition.RegistersCompared{Scan: c.Scan, Done: true})
+	each(partition.RegistersCompared{Scan: c.Scan, Missing: comparison.Missing(), Done: true})
 }

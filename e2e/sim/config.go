@@ -28,6 +28,8 @@ type Config struct {
 	SmallEdits bool
 	// Blank draws audiences and traffic that leave many anonymous visitors blank.
 	Blank bool
+	// Pages adds many queries, and compares the membership records that they get with the stored ones.
+	Pages bool
 	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
 	Upgrade Upgrade

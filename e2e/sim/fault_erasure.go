@@ -164,6 +164,9 @@ func (o *owner) countResponse(e partition.Effect) {
 		if !e.Unavailable {
 			o.w.faults["key queried"]++
 		}
+		if !e.Unavailable && o.w.cfg.Pages {
+			o.checkPage(e.Key)
+		}
 	case partition.Forgotten:
 		if !e.Unavailable {
 			o.w.faults["key erased"]++

@@ -50,6 +50,7 @@ func (w *world) upgrade() error {
 	for len(w.delayed) > 0 { // a process that has ended sends nothing any more
 		w.sendDelayed()
 	}
+	w.dropDetails()
 	w.healing = false
 	w.evaluation = laterEvaluation
 	w.fault("upgrade")

@@ -40,6 +40,8 @@ type owner struct {
 	erasing    map[partition.Erase]bool // erasures that it has requested, or named in a checkpoint
 	rebuilding map[membership.UserKey]bool
 	toErase    []membership.UserKey // keys that it was asked to erase
+
+	predecessors int // the partition's owners that had ended when it began
 }
 
 // startOwner starts a machine for p on a node.
@@ -63,6 +65,7 @@ func (w *world) startOwner(n *node, p int) *owner {
 		sessions: make(map[membership.UserKey]*session.Session), mail: make(map[membership.UserKey][]partition.Effect),
 		armed: membership.Never, checkedAt: w.turn, erasing: make(map[partition.Erase]bool), rebuilding: make(map[membership.UserKey]bool),
 	}
+	o.predecessors = len(w.ended[p])
 	for _, other := range w.owners {
 		o.number = max(o.number, other.number+1)
 	}

@@ -23,6 +23,9 @@ func (w *world) run() {
 				return
 			}
 		}
+		if w.cfg.Pages && w.chance(10) {
+			w.query()
+		}
 		if w.turn == w.stopAt {
 			w.stop()
 		}

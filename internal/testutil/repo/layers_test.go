@@ -96,6 +96,7 @@ func pure() map[string][]string {
 		"internal/base/wallclock":   {},
 		"internal/wire/because":     {},
 		"internal/repeats":          {},
+		"internal/wire/records":     {"github.com/go-json-experiment/json"},
 		"internal/wire/sharedid":    {},
 		"internal/wire/activity":    {},
 		"actors/session":            {msgpack},

@@ -24,6 +24,7 @@ type stepper interface {
 	HasTransferred(seq uint64) bool
 	HasStored(seq uint64) bool
 	Busy(key membership.UserKey) bool
+	Records(key membership.UserKey) ([]partition.Register, partition.Certainty)
 }
 
 // partitionActor drives the machine of one partition. It feeds the machine the log, in order, and executes the

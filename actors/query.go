@@ -23,6 +23,7 @@ type userQuery struct {
 	key        membership.UserKey
 	erase      bool
 	background bool // see [partition.Query]
+	records    bool // read gets the membership records of [partition.Machine.Records]
 	// upTo, if set, is a log sequence. The response is a [Progress] until the stored transitions reflect it.
 	upTo *uint64
 	// read runs in the user's actor, and returns the response.
@@ -163,6 +164,9 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 		ctx.Send(q.caller, UserBehind)
 	default:
 		message := &inspectUser{Inspect: e, pendingQuery: q, partition: a.number, busy: a.machine.Busy(e.Key)}
+		if q.query.records {
+			message.Registers, message.certainty = a.machine.Records(e.Key)
+		}
 		a.sendInPlace(ctx, e.Key, message)
 	}
 }

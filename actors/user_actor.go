@@ -51,7 +51,8 @@ type (
 		partition.Inspect
 		pendingQuery
 		partition int
-		busy      bool // see [partition.Machine.Busy]
+		busy      bool                // see [partition.Machine.Busy]
+		certainty partition.Certainty // of the records, if the query asks for them
 	}
 )
 

@@ -17,7 +17,7 @@ import (
 func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
 		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.refusedQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
-		s.backendPublicProfileQuery(), s.nearMissQuery(),
+		s.backendPublicProfileQuery(), s.nearMissQuery(), s.recordsQuery(),
 		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery(), s.identityQuery())
 }
 

@@ -207,6 +207,7 @@ func (s *services) listen(m *memberTerm) error {
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(), s.transitionProgressRoute(),
 		profileRoute(false), profileRoute(true), s.transferProgressRoute(), s.contactRoute(), addressesRoute(), s.addressRecordRoute(), guestRoute(),
 		s.consistentRoute(memberRoute()), s.consistentRoute(profileRoute(false)), s.consistentRoute(profileRoute(true)),
+		recordsRoute(),
 	} {
 		answers[route.name] = route.handler(func(ctx context.Context, q ownerQuery, _ []byte) (any, error) { return s.local(ctx, m, q) })
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/api/visible"
 	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/destination"
@@ -49,6 +50,7 @@ type services struct {
 	erased      erasedEvents
 	transfers   transferCheck
 	merges      *settler
+	visibility  *visible.Reader
 
 	nameReads parallel.SharedRead[*flagNames]
 	names     *flagNames // the result of the last read, for the next one
@@ -88,6 +90,7 @@ func startServices(n *Node) (*services, error) {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.visibility = visible.NewReader(s.ctx, nc, queryTimeout)
 	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{
 		Open: n.config.OpenDestination, Secrets: n.secrets, Recipient: s.recipient, Peers: n.peerIDs, Self: n.ownID, Logger: n.log,
 	})

@@ -20,4 +20,5 @@
 // A stream has no gaps or duplicates, even across reconnects. Each event's ID holds its position in the
 // transitions stream. The browser sends its last ID when it reconnects, and the feed reads all later
 // transitions. If that transition is no longer stored, as after a restore, the memberships are sent again.
+// The visitor's actor says what the memberships are, and which transitions are later: see resume.go.
 package feed

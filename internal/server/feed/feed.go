@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/api/visible"
 )
 
 const (
@@ -19,8 +20,10 @@ const (
 	streamsMax = 20_000
 	// visitorMax bounds the streams of one visitor, who has one per tab.
 	visitorMax = 50
-	// readingMax bounds the concurrent reads of memberships. After a restart, all browsers reconnect at once.
+	// readingMax bounds the streams that resume from their actors at a time. After a restart, all browsers reconnect at once.
 	readingMax = 64
+	// searchingMax bounds those that resume from the transitions stream, for which all live transitions wait.
+	searchingMax = 4
 )
 
 // Config configures a [Feed].
@@ -43,12 +46,13 @@ type Site struct {
 type Feed struct {
 	cfg     Config
 	js      jetstream.JetStream
-	reading chan struct{}
 	closing context.Context // ends all streams
 	close   context.CancelFunc
 	running sync.WaitGroup
 
-	visibility  visibilityReader
+	reading     chan struct{} // see readingMax
+	searching   chan struct{} // see searchingMax
+	visibility  *visible.Reader
 	seed        maphash.Seed
 	files       filesCheck
 	evaluating  chan struct{} // bounds the OFREP queries in flight
@@ -65,8 +69,10 @@ func New(cfg Config) (*Feed, error) {
 		return nil, fmt.Errorf("feed: %w", err)
 	}
 	f := &Feed{cfg: cfg, js: js, reading: make(chan struct{}, readingMax), seed: maphash.MakeSeed()}
-	f.visibility.nc, f.evaluating = cfg.Conn, make(chan struct{}, pollersMax)
+	f.searching = make(chan struct{}, searchingMax)
+	f.evaluating = make(chan struct{}, pollersMax)
 	f.closing, f.close = context.WithCancel(context.Background())
+	f.visibility = visible.NewReader(f.closing, cfg.Conn, readMax)
 	return f, nil
 }
 

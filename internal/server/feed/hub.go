@@ -60,6 +60,7 @@ type hub struct {
 type pendingWork struct {
 	changes    []change
 	behind     bool // changes may have been missed
+	rewound    bool // the transitions stream was rewound; behind is set too
 	heartbeat  bool
 	review     bool // the visibility record may have changed
 	attributes *snapshot
@@ -122,7 +123,7 @@ func (h *hub) onTransition(m *nats.Msg) {
 	h.checkGapLocked()
 	sequence, _ := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
 	if sequence <= h.lastSequence { // a restore has rewound the stream
-		h.resumeAll()
+		h.resumeAll(true)
 	}
 	h.lastSequence = sequence
 	listening := h.streams[user]
@@ -174,14 +175,15 @@ func (h *hub) checkGapLocked() {
 		return
 	}
 	h.gaps = gaps
-	h.resumeAll()
+	h.resumeAll(false)
 }
 
 // resumeAll makes every stream verify its position and catch up. The caller holds the lock.
-func (h *hub) resumeAll() {
+func (h *hub) resumeAll(rewound bool) {
 	for _, listening := range h.streams {
 		for s := range listening {
 			s.pending.changes, s.pending.behind = nil, true
+			s.pending.rewound = s.pending.rewound || rewound
 			h.queue(s)
 		}
 	}

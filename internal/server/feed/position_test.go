@@ -29,15 +29,13 @@ func TestResumeFromUnknownEventID(t *testing.T) {
 	after.track("Product Added", "", somebody)
 	after.Await(usher.Entered, "cart", somebody)
 	var pages []*page
-	for _, id := range []string{reused, beyondEnd, "77", "18446744073709551615", "nonsense"} {
+	for _, id := range []string{reused, beyondEnd, "2", "77", "18446744073709551615", "nonsense"} {
 		p := after.listen(token, id, http.StatusOK)
 		if m := p.next(); m.event != "memberships" || !strings.Contains(m.data, `"audience":"cart"`) {
 			t.Errorf("Last-Event-ID %s: got %+v, want the memberships", id, m)
 		}
 		pages = append(pages, p)
 	}
-	const firstSequence = "2" // the event ID that an older gateway sent
-	pages = append(pages, after.listen(token, firstSequence, http.StatusOK))
 	after.track("Order Completed", "", somebody)
 	for _, p := range pages {
 		p.want("exited", "cart")

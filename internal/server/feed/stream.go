@@ -11,15 +11,10 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/synadia-io/orbit.go/jetstreamext"
-
-	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/wire/visibility"
 )
 
@@ -63,21 +58,6 @@ const (
 	readMax = 10 * time.Second
 )
 
-// Change is one entry or exit as a browser receives it. Instants are RFC 3339.
-type Change struct {
-	ID        string               `json:"id"`
-	Audience  usher.AudienceKey    `json:"audience"`
-	Type      usher.TransitionType `json:"type"`
-	At        time.Time            `json:"at"`     // when it happened
-	Stored    time.Time            `json:"stored"` // when Usher had stored the transition
-	Cause     usher.Cause          `json:"cause"`
-	Live      bool                 `json:"live"`
-	Event     string               `json:"event,omitempty"`     // name of the event that caused it
-	MessageID string               `json:"messageId,omitempty"` // of that event
-	ExpiresAt *time.Time           `json:"expiresAt,omitempty"` // time alone does not end the membership before this instant
-	Because   []usher.Reason       `json:"because,omitempty"`
-}
-
 // ServeStream answers GET /v1/me/stream: an event "memberships" with the list of
 // audiences that the visitor is in, then an event "entered" or "exited" each time
 // that changes. It resumes after a Last-Event-ID, or starts with "memberships" again
@@ -104,7 +84,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		return
 	}
 	var shared *response
-	if err = s.begin(r.Context(), lastEventID); err == nil {
+	if err = s.resume(r.Context(), lastEventID); err == nil {
 		shared, err = s.hijack(r.Context(), h, w)
 	}
 	if err != nil {
@@ -146,7 +126,6 @@ type stream struct {
 	visitor visitor
 	user    subject.Token
 	resumed bool        // the browser sent an event ID
-	last    position    // of the last transition that was sent or skipped as hidden
 	sent    position    // of the last transition that was sent
 	pending pendingWork // guarded by the hub's lock
 	polling polling     // guarded by the hub's lock
@@ -207,8 +186,10 @@ func (s *stream) do(ctx context.Context, h *hub, work *pendingWork) error {
 	}
 	var err error
 	switch {
-	case work.behind || slices.ContainsFunc(work.changes, s.last.isOverwrittenBy):
-		err = s.resume(ctx, s.eventID()) // it reads work.changes again
+	case work.rewound: // the nodes may not know yet
+		err = s.resumeInTurn(ctx, s.eventID(s.sent))
+	case work.behind || slices.ContainsFunc(work.changes, s.hasPassed):
+		err = s.resume(ctx, s.eventID(s.sent)) // it covers work.changes
 	case work.review || len(work.changes) > 0:
 		err = s.sendChanges(ctx, work.changes...)
 	}
@@ -230,185 +211,48 @@ func (s *stream) do(ctx context.Context, h *hub, work *pendingWork) error {
 	return s.write([]byte(":\n\n"))
 }
 
-// begin sends the memberships, or the changes since the browser's last event ID.
-func (s *stream) begin(ctx context.Context, lastEventID string) error {
-	select {
-	case s.feed.reading <- struct{}{}:
-		defer func() { <-s.feed.reading }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if err := s.resume(ctx, lastEventID); err != nil || !s.concealed {
-		return err
-	}
-	s.buffered = nil // it may hold transitions from before the ID became a user's
-	return s.resume(ctx, lastEventID)
-}
-
-// resume sends the changes after an event ID. If the ID names no stored transition of the
-// visitor, or other audiences were hidden then, the memberships come first.
-func (s *stream) resume(ctx context.Context, eventID string) error {
-	if err := s.readVisibility(); err != nil {
-		return err
-	}
-	eventID, epoch, _ := strings.Cut(eventID, "-")
-	last, found, err := s.locate(ctx, eventID)
-	if err != nil {
-		return err
-	}
-	if s.last, s.sent = last, last; !found || epoch != s.epoch() {
-		s.last, s.sent = position{}, position{}
-		if err := s.sendMemberships(ctx); err != nil {
-			return err
-		}
-	}
-	return s.catchUp(ctx)
-}
-
-func (s *stream) sendMemberships(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readMax)
-	defer cancel()
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, s.feed.js, subject.StreamTransitions, []string{subject.UserTransitions(s.user)})
-	if err != nil {
-		return err
-	}
-	var latest []change
-	for m, err := range messages {
-		if errors.Is(err, jetstreamext.ErrNoMessages) {
-			break // the visitor has no transitions
-		}
-		if err != nil {
-			return err
-		}
-		latest = append(latest, change{m.Sequence, m.Time, m.Data})
-	}
-	if err := s.readVisibility(); err != nil { // after the transitions, so that it covers them
-		return err
-	}
-	if s.concealed || slices.ContainsFunc(latest, s.isOthers) {
-		s.concealed, latest = true, nil
-	}
-	memberships := []*Change{}
-	for _, stored := range latest {
-		c, err := s.decode(stored)
-		if err != nil {
-			return err
-		}
-		if s.advance(stored, c) && c.Type == usher.Entered {
-			memberships = append(memberships, c)
-		}
-	}
-	return s.send("memberships", memberships)
-}
-
-// advance moves the stream past a transition and reports whether the browser may see it.
-func (s *stream) advance(stored change, c *Change) bool {
-	at, visible := position{stored.sequence, stored.stored}, !s.visible.Hides(c.Audience)
-	if at.sequence > s.last.sequence {
-		s.last = at
-	}
-	if visible && at.sequence > s.sent.sequence {
-		s.sent = at
-	}
-	return visible
-}
-
-// catchUpMax bounds the transitions that share one read of the visibility record.
-const catchUpMax = 64
-
-// catchUp sends the transitions after the last one that the browser has. It asks the
-// stream's leader, which has them all.
-func (s *stream) catchUp(ctx context.Context) error {
-	for {
-		var batch []change
-		for after := s.last.sequence; len(batch) < catchUpMax; {
-			c, err := s.next(ctx, after+1)
-			if err != nil {
-				return err
-			}
-			if c == nil {
-				break
-			}
-			batch, after = append(batch, *c), c.sequence
-		}
-		if len(batch) == 0 {
-			return nil
-		}
-		if err := s.sendChanges(ctx, batch...); err != nil || len(batch) < catchUpMax {
-			return err
-		}
-	}
-}
-
-// next reads the visitor's first transition at or after a sequence, nil if there is none.
-func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
-	if s.concealed {
-		return nil, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, readMax)
-	defer cancel()
-	m, err := leader.Get(ctx, s.feed.cfg.Conn, subject.StreamTransitions, leader.Query{Seq: from, Next: subject.UserTransitions(s.user)})
-	if err != nil || m == nil {
-		return nil, err
-	}
-	return &change{m.Seq, m.Time, m.Data}, nil
-}
-
 // sendChanges sends each change once, unless its audience is hidden.
 func (s *stream) sendChanges(ctx context.Context, changes ...change) error {
 	if err := s.refresh(ctx); err != nil {
 		return err
 	}
 	for _, c := range changes {
-		if s.concealed || c.sequence <= s.last.sequence {
+		if s.concealed || s.hasPassed(c) {
 			continue
 		}
-		if s.isOthers(c) {
+		t, err := s.decode(c)
+		switch {
+		case err != nil:
+			return err
+		case t.others:
 			return s.conceal(ctx)
+		case s.visible.Hides(t.Audience):
+			continue
 		}
-		decoded, err := s.decode(c)
-		if err == nil && s.advance(c, decoded) {
-			err = s.send(string(decoded.Type), decoded)
-		}
-		if err != nil {
+		if err := s.sendTransition(t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// isOthers reports whether a transition shows that the visitor's ID is an entity's key, or that an anonymous
-// visitor's is a user ID.
-func (s *stream) isOthers(c change) bool {
-	var t usher.Transition
-	return t.UnmarshalJSON(c.data) == nil && (t.Scope != "" || s.visitor.anonymous && t.UserID == string(s.visitor.key))
-}
+// hasPassed reports whether the browser has a change's sequence or a later one. Either the change was stored while the
+// stream resumed, or the sequence has been reused.
+func (s *stream) hasPassed(c change) bool { return c.sequence <= s.sent.sequence }
 
 // conceal stops following the visitor's ID, and withdraws the memberships that the browser has received.
 func (s *stream) conceal(ctx context.Context) error {
-	if s.concealed = true; s.sent.sequence == 0 {
+	s.concealed = true
+	if s.sent.sequence == 0 {
 		return nil
 	}
-	return s.resume(ctx, "")
+	return s.sendMemberships(ctx, nil)
 }
 
-// decode converts a stored transition to the form that a browser receives.
-func (s *stream) decode(c change) (*Change, error) {
-	var t usher.Transition
-	if err := t.UnmarshalJSON(c.data); err != nil {
-		return nil, fmt.Errorf("transition %d: %w", c.sequence, err)
-	}
-	out := &Change{
-		ID: t.ID(), Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Live: t.Live,
-		Event: t.Event, MessageID: t.MessageID,
-	}
-	if !t.ExpiresAt.IsZero() {
-		out.ExpiresAt = &t.ExpiresAt
-	}
-	if s.feed.cfg.Because {
-		out.Because = t.Because
-	}
-	return out, nil
+func (s *stream) sendTransition(t *transition) error {
+	s.sent.moveTo(t)
+	s.sent.toggle(t)
+	return s.send(string(t.Type), t.Change)
 }
 
 func (s *stream) send(event string, data any) error {
@@ -416,7 +260,7 @@ func (s *stream) send(event string, data any) error {
 	if err != nil {
 		return err
 	}
-	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.eventID(), text))
+	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.eventID(s.sent), text))
 }
 
 func (s *stream) write(text []byte) error {

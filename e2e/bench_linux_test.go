@@ -61,7 +61,7 @@ func TestBench(t *testing.T) {
 type customerRow struct {
 	Name                             string
 	Seconds, CPUSeconds, MemoryBytes float64
-	Live, First, Deadlines           struct{ P99Ms float64 }
+	Live, First, Deadlines, Pages    struct{ P99Ms float64 }
 	Processes                        []struct{ MemoryBytes, DiskBytes int }
 }
 
@@ -72,6 +72,7 @@ func TestBenchCustomers(t *testing.T) {
 		processes   int
 	}{
 		"embedded":  {"", "idle load restart exits-traits exits-time exits-edit new-100 returning-10 returning-100 unmatched trait pause erase visits", 1},
+		"pages":     {"--rows pages", "idle load restart pages-0 pages-50", 1},
 		"two nodes": {"--nodes 2 --rows rolling -- --sessions-max 1000", "idle load restart rolling", 3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +94,10 @@ func TestBenchCustomers(t *testing.T) {
 				if (row.Deadlines.P99Ms > 0) != exits {
 					t.Errorf("%s: got %+v for the visitors' deadlines, want figures only beside exits", row.Name, row.Deadlines)
 				}
-				arrivals := strings.Contains(row.Name, "-") && !exits
+				if (row.Pages.P99Ms > 0) != (row.Name == "pages-50") {
+					t.Errorf("%s: got %+v for the pages, want figures only where they open", row.Name, row.Pages)
+				}
+				arrivals := strings.Contains(row.Name, "-") && !exits && !strings.HasPrefix(row.Name, "pages")
 				if (row.Seconds > 0) == arrivals || (row.First.P99Ms > 0) != (arrivals || row.Name == "rolling") ||
 					row.CPUSeconds <= 0 || row.MemoryBytes <= 0 || (row.Live.P99Ms > 0) == (row.Name == "visits") || len(row.Processes) != c.processes {
 					t.Fatalf("incomplete row: %+v", row)

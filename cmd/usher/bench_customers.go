@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			" (pages only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
 			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
@@ -55,7 +55,9 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 		return usagef("--rows rolling requires --nodes")
 	}
 	if !f.Changed("rows") {
-		s.Rows = slices.DeleteFunc(all, func(row string) bool { return row == bench.RowRolling && !nodesGiven })
+		s.Rows = slices.DeleteFunc(all, func(row string) bool {
+			return row == bench.RowPages || (row == bench.RowRolling && !nodesGiven)
+		})
 	}
 	if s.Replicas > 1 {
 		s.Nodes = max(s.Nodes, 1)
@@ -125,6 +127,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	if slices.Contains(r.Settings.Rows, bench.RowExits) {
 		audiences = "six audiences"
 	}
+	if slices.Contains(r.Settings.Rows, bench.RowPages) {
+		audiences += " and seven for pages"
+	}
 	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified",
 		count(r.Settings.Customers, "customer"), audiences)
 	term.print("")
@@ -160,6 +165,10 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	for i := range r.Rows {
 		if row := &r.Rows[i]; row.Deadlines.Samples > 0 {
 			term.print("%s: the visitors' deadlines have a p99 of %.1f ms.", row.Title, row.Deadlines.P99)
+		}
+		if row := &r.Rows[i]; row.Pages.Samples > 0 {
+			cpu := 1000 * (row.CPUSeconds - r.Rows[i-1].CPUSeconds) / float64(row.Pages.Samples)
+			term.print("A page has its memberships after %.1f ms (p99: %.1f ms), and adds %.1f ms of CPU.", row.Pages.P50, row.Pages.P99, cpu)
 		}
 	}
 	if last := &r.Rows[len(r.Rows)-1]; last.Events > 0 {

@@ -18,6 +18,7 @@ import (
 const (
 	RowExits     = "exits"     // 10,000 old members exit by a sync, by time and by an edit; every customer enters one more audience
 	RowReturning = "returning" // first events of new visitors, and of stored customers at two rates
+	RowPages     = "pages"     // stored customers open a page's stream; every customer enters seven more audiences
 	RowUnmatched = "unmatched" // a new audience that no stored customer can match
 	RowTrait     = "trait"     // a new audience that 1% of the customers match
 	RowPause     = "pause"     // pausing an audience just after another edit
@@ -28,7 +29,7 @@ const (
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
-	return []string{RowExits, RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
+	return []string{RowExits, RowReturning, RowPages, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
 }
 
 // CustomerSettings describe a run of [RunCustomers]. The caller validates them.
@@ -84,6 +85,8 @@ type Row struct {
 	// Live is the latency of the visitors on the site, and First that of the first event of each arriving user.
 	Live  Percentiles `json:"live"`
 	First Percentiles `json:"first,omitzero"`
+	// Pages is the time until a page has its memberships.
+	Pages Percentiles `json:"pages,omitzero"`
 	// Deadlines is how late the exits by time of the visitors on the site arrive.
 	Deadlines Percentiles `json:"deadlines,omitzero"`
 	Processes []Usage     `json:"processes"`

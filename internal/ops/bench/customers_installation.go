@@ -65,6 +65,9 @@ func (in *installation) open() error {
 	if in.measuresExits() {
 		audiences += exitAudiences
 	}
+	if in.measuresPages() {
+		audiences += pageAudiences
+	}
 	apply := func() error { return in.operate("apply", in.definitions(audiences)) }
 	return inOrder(apply, in.awaitBalance, in.traffic.showCoupon, in.until(in.hasMembers), in.warmUp)
 }

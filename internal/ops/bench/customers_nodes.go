@@ -106,6 +106,8 @@ func (in *installation) execute(out io.Writer, args ...string) error {
 	return nil
 }
 
+const anyPort = "127.0.0.1:0"
+
 // serveArguments puts the user's flags before those that select the servers, so that they cannot override them.
 func (in *installation) serveArguments(i int) []string {
 	nodeLease := lease
@@ -114,6 +116,9 @@ func (in *installation) serveArguments(i int) []string {
 	}
 	args := append([]string{"serve", "--http", "", "--lease", nodeLease.String(), "--drain-timeout", "1h"}, in.ServeFlags...)
 	args = append(args, "--log-format", "json", "--name", in.nodes[i].name, "--partitions", strconv.Itoa(in.Partitions))
+	if in.measuresPages() {
+		args = append(args, "--gateway", anyPort)
+	}
 	if in.embeds(i) {
 		return append(args, "--data", "data", "--listen", "127.0.0.1:0")
 	}

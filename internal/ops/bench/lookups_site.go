@@ -43,7 +43,6 @@ type lookupSite struct {
 }
 
 func newLookupSite(running *system, s *LookupSettings) *lookupSite {
-	const anyPort = "127.0.0.1:0"
 	site := &lookupSite{LookupSettings: s, load: workload.NewLoad(1, 0)}
 	site.in = &installation{system: running, CustomerSettings: CustomerSettings{
 		Replicas: s.Replicas, Nodes: s.Nodes, Partitions: s.Partitions, Binary: s.Binary, Environment: s.Environment,

@@ -27,89 +27,89 @@
 //
 // # Where to look
 //
-// An ordinary transition passes through puller.go, subscription.go, scheduler.go, request.go and filter.go, and is
+// An ordinary transition passes through term_puller.go, term.go, send_scheduler.go, send_request.go and filter.go, and is
 // acknowledged in engine.go.
 //
 // Which node sends (rules 34 and 40):
 //
-//	service.go          Service       loads the stored destinations, and builds their engines
-//	runner.go           runner        keeps an engine running for each; deletes what none needs
-//	engine.go           Engine        creates the consumer, and acknowledges to it
-//	puller.go           puller        the pull requests, which keep the pin
-//	subscription.go     term          receives and holds messages; releases the pin
-//	takeover.go                       the poll: a term's recovery, lease and window, and its end when idle
-//	balance.go                        moves a busy destination to a node with fewer
-//	host.go             host          the memory that a node's destinations share
-//	edit.go                           an edit that changes the consumer's subjects
-//	switch.go           switchCheck   pause, resume and skip; the check for them before an attempt
-//	channel_pause.go                  the same commands for a channel
+//	service.go                   Service       loads the stored destinations, and builds their engines
+//	service_runner.go            runner        keeps an engine running for each; deletes what none needs
+//	engine.go                    Engine        creates the consumer, and acknowledges to it
+//	term_puller.go               puller        the pull requests, which keep the pin
+//	term.go                      term          receives and holds messages; releases the pin
+//	term_review.go                             the poll: a term's recovery, lease and window, and its end when idle
+//	service_balance.go                         moves a busy destination to a node with fewer
+//	service_host.go              host          the memory that a node's destinations share
+//	engine_edit.go                             an edit that changes the consumer's subjects
+//	engine_switch.go             switchCheck   pause, resume and skip; the check for them before an attempt
 //
 // When a transition is sent (rule 35):
 //
-//	delivery.go         delivery      a transition on its way, its outcome, and the reasons to skip it
-//	scheduler.go        scheduler     lanes, batches, retries and probes
-//	request.go                        one attempt: check, encode, send, and judge the response
-//	parts.go            parts         a delivery with a request for each of several addresses
-//	breaker.go          breaker       tells an outage from failing users
-//	pacer.go            pacer         a destination's rate, configured or learned from 429s
-//	rate.go             channelRate   a channel's rate, which the nodes share
-//	spacer.go           spacer        the time between two requests for one membership
+//	send_delivery.go             delivery      a transition on its way, its outcome, and the reasons to skip it
+//	send_scheduler.go            scheduler     lanes, batches, retries and probes
+//	send_request.go                            one attempt: check, encode, send, and judge the response
+//	send_parts.go                parts         a delivery with a request for each of several addresses
+//	send_breaker.go              breaker       tells an outage from failing users
+//	send_pacer.go                pacer         a destination's rate, configured or learned from 429s
+//	send_channel_rate.go         channelRate   a channel's rate, which the nodes share
+//	send_spacer.go               spacer        the time between two requests for one membership
 //
 // Whether it is sent, and with what (rules 37 and 38):
 //
-//	filter.go           filter        the checks on arrival, and before each attempt
-//	barrier.go          barrier       a trigger's wait for the user's partition
-//	gap.go                            a trigger's hold after a gap
-//	members.go                        the load of from: members
-//	merge.go                          the exit and the entry of an identity merge
-//	address.go                        the exits of a mirror that is keyed by address
-//	removal.go                        a mirror's removal of an erased user
-//	recipient.go        Recipient     reads the user whom a trigger reaches
-//	rename.go           renamer       carried fields whose names have changed
+//	filter.go                    filter        the checks on arrival, and before each attempt
+//	filter_barrier.go            barrier       a trigger's wait for the user's partition
+//	filter_gap.go                              a trigger's hold after a gap
+//	filter_members.go                          the load of from: members
+//	filter_merge.go                            the exit and the entry of an identity merge
+//	filter_address.go                          the exits of a mirror that is keyed by address
+//	filter_removal.go                          a mirror's removal of an erased user
+//	filter_recipient.go          Recipient     reads the user whom a trigger reaches
+//	filter_renamed_fields.go     renamer       carried fields whose names have changed
 //
 // Worker groups (rule 36):
 //
-//	group.go                          how a term starts to serve workers
-//	group_scheduler.go                runs a request as a job; holds back the users of earlier jobs
-//	job.go              nodeJobs      a node's jobs, and its wait for them when it stops
-//	job_handover.go     claim         how a term learns of earlier jobs, follows and adopts them
-//	readahead.go        readAhead     one check for erasure for many waiting transitions
+//	group.go                                   how a term starts to serve workers
+//	group_scheduler.go                         runs a request as a job; holds back the users of earlier jobs
+//	group_job.go                 nodeJobs      a node's jobs, and its wait for them when it stops
+//	group_handover.go            claim         how a term learns of earlier jobs, follows and adopts them
+//	group_readahead.go           readAhead     one check for erasure for many waiting transitions
 //
 // Campaigns (rule 32):
 //
-//	channel.go          Slot          a message's place in a recipient's limit
-//	open.go             openEntries   retries the entries that lack an address or consent
-//	open_queue.go       openEntry     which of them is checked next
-//	open_takeover.go                  how a new term finds them; the summons
+//	campaign_slot.go             Slot          a message's place in a recipient's limit
+//	campaign_open.go             openEntries   retries the entries that lack an address or consent
+//	campaign_open_queue.go       openEntry     which of them is checked next
+//	campaign_open_recover.go                   how a new term finds them; the summons
 //
 // Dead letters (rule 39):
 //
-//	redrive.go          redrive       attempts them again, in rounds
-//	group_redrive.go    groupRedrive  a group's redrive, which outlasts its call
-//	discard.go                        removes them unsent
-//	advisories.go                     deletes the false ones, which the server has terminated
+//	deadletter_redrive.go        redrive       attempts them again, in rounds
+//	deadletter_redrive_group.go  groupRedrive  a group's redrive, which outlasts its call
+//	deadletter_discard.go                      removes them unsent
+//	deadletter_advisories.go                   deletes the false ones, which the server has terminated
 //
 // Commands:
 //
-//	manage.go                         their subjects, authorization and audit records
-//	delegate.go                       leaves a redrive or a test to a node that may send
-//	trial.go                          a test request
-//	trial_example.go                  its invented transition
-//	drops.go            Drop          what a planned edit or deletion would drop
+//	command.go                                 their subjects, authorization and audit records
+//	command_delegate.go                        leaves a redrive or a test to a node that may send
+//	command_pause_channel.go                   pause, resume and skip for a channel
+//	command_trial.go                           a test request
+//	command_trial_example.go                   its invented transition
+//	command_edit_losses.go       Drop          what a planned edit or deletion would drop
 //
 // Reports:
 //
-//	report.go           report        the state and counts in the consumer's metadata
-//	status.go           Status        a destination's progress
-//	status_rule.go                    a campaign whose audience is paused
-//	gap_report.go                     what holds a trigger; retiring a forwarder
-//	load.go             Workers       counts a group's waiting and busy workers
-//	consumers.go        Consumer      the clients' consumers, which belong to no destination
-//	outcome_log.go      outcomeLog    stores outcomes by sequence
-//	outcome_page.go                   their encoding
-//	outcome_report.go   Outcomes      the outcomes of an audience's entries
-//	deliveries.go       Delivery      one user's transitions at each destination
-//	doctor.go                         doctor's findings, with doctor_addresses.go and doctor_members.go
+//	status_metadata.go           report        the state and counts in the consumer's metadata
+//	status.go                    Status        a destination's progress
+//	status_rule.go                             a campaign whose audience is paused
+//	status_gap.go                              what holds a trigger; retiring a forwarder
+//	status_workers.go            Workers       counts a group's waiting and busy workers
+//	status_consumers.go          Consumer      the clients' consumers, which belong to no destination
+//	outcome_log.go               outcomeLog    stores outcomes by sequence
+//	outcome_page.go                            their encoding
+//	outcome_report.go            Outcomes      the outcomes of an audience's entries
+//	outcome_user.go              Delivery      one user's transitions at each destination
+//	doctor.go                                  doctor's findings, with doctor_addresses.go and doctor_members.go
 //
 // Package workers speaks to a group's workers, and package outbound to receivers. Package preset is the contract of a
 // sender, and has a package for each vendor. Package catalog reads the documents, mapping evaluates their formulas, and

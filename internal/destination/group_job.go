@@ -12,7 +12,7 @@ import (
 )
 
 // A job is one attempt at a group's transition, from its checks to the worker's acknowledgement. It belongs to the
-// node and not to a term, so it continues when the pin moves or the group is edited. job_handover.go tells the next
+// node and not to a term, so it continues when the pin moves or the group is edited. group_handover.go tells the next
 // term about it.
 
 const (

@@ -56,6 +56,8 @@ a measurement, oldest first.`,
 		switch {
 		case errors.Is(err, bus.ErrUnknownAudience):
 			return &remedyError{err, "`usher get` lists the audiences"}
+		case errors.Is(err, measure.ErrFollowed):
+			return &remedyError{err, "run `usher lift` with a campaign's key"}
 		case errors.Is(err, measure.ErrNotMeasured):
 			return &remedyError{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
 		case err != nil:

@@ -44,8 +44,8 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 	f.checkScopes()
 	if cfg.Mode == preset.Trigger {
 		for _, d := range f.audiences {
+			f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: d.Audience})
 			for _, rule := range f.withOriginals(d) {
-				f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: rule.Audience})
 				f.checkDates(rule.When, d.Carry)
 				f.checkEntries(rule)
 				f.checkCaps(rule.Audience)

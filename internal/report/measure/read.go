@@ -39,11 +39,32 @@ func FindAudience(ctx context.Context, conn *bus.Conn, key membership.AudienceKe
 	return definitions[i], nil
 }
 
+// ErrFollowed is wrapped beside [ErrNotMeasured] if campaigns were launched from the audience.
+var ErrFollowed = errors.New("its campaigns are measured under their own keys")
+
+// notMeasured returns the error for an audience without a measurement.
+func notMeasured(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) error {
+	_, definitions, err := conn.Definitions().Current(ctx)
+	if err != nil {
+		return err
+	}
+	var campaigns []string
+	for _, d := range definitions {
+		if d.Followed() == key {
+			campaigns = append(campaigns, string(d.Audience))
+		}
+	}
+	if len(campaigns) == 0 {
+		return fmt.Errorf("audience %q has %w", key, ErrNotMeasured)
+	}
+	return fmt.Errorf("audience %q has %w; %w: %s", key, ErrNotMeasured, ErrFollowed, strings.Join(campaigns, ", "))
+}
+
 // Find is [FindAudience] for a measured audience. For any other, the error wraps [ErrNotMeasured].
 func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*audience.Definition, error) {
 	d, err := FindAudience(ctx, conn, key)
 	if err == nil && !d.Measured() {
-		return nil, fmt.Errorf("audience %q has %w", key, ErrNotMeasured)
+		return nil, notMeasured(ctx, conn, key)
 	}
 	return d, err
 }

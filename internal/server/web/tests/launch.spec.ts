@@ -377,6 +377,7 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await inspect('launched-existing')
   expect(node.run('get', 'birthday')).toBe(before)
   expect(() => node.run('delete', 'birthday', '--yes')).toThrow('the campaign campaign-for-birthday')
+  expect(() => node.run('lift', 'birthday')).toThrow('own keys: campaign-for-birthday')
 
   for (const status of ['paused', 'shadow']) {
     const file = join(node.data, 'inactive.yaml')
@@ -467,6 +468,29 @@ test('a launch asks before it messages shoppers repeatedly, and names a campaign
   await page.goto(`${node.console}#/launch/in-cart`)
   await field(page, 'Channel').selectOption('email')
   await expect(page.getByTestId('schedule')).toContainText('at most once a day over all campaigns of the cap marketing')
+})
+
+test('a launch takes over the wait and the scope of its audience', async ({ page }) => {
+  await using vendor = await startVendor()
+  await using node = await new Node().start('--destination-allow-private', vendor.host)
+  node.apply(`
+- {channel: email, url: "http://${vendor.host}", address: {trait: email}, consent: none}
+- {entity: order, id: order_id, events: [Shipped], owned: true}
+- {audience: shipped, scope: order, when: {event: Shipped, within: 9d}, hold_for: 2d}
+- {audience: waits, when: {event: Shipped, within: 9d}, hold_for: 1h, max_entries: {count: 1, per: day}}`)
+  node.run('publish', 'ann', '--traits', '{"email": "ann@example.com"}')
+  node.run('publish', 'ann', '{"event": "Shipped"}')
+
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  await page.goto(`${node.console}#/launch/waits`)
+  await field(page, 'Channel').selectOption('email')
+  await expect(page.getByTestId('schedule')).toContainText(/1 hour after.*at most once a day/)
+  await expect(region(page, 'Reach')).toContainText('of the audience’s 0 members')
+  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['0'])
+  await field(page, 'Start from').selectOption('shipped')
+  await expect(field(page, 'Holdout')).toBeDisabled()
+  await launch(page)
+  await expect(page.getByTestId('schedule')).toContainText('Each order’s owner gets the message 2 days after')
 })
 
 test('a channel declares a consent whose true means opted out, and Reach counts by its values', async ({ page }) => {

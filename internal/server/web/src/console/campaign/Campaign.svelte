@@ -129,6 +129,7 @@
             {noun}
             report={funnels.value?.lift}
             measured={row?.is.measured ?? false}
+            followed={!messages && !!destinations.value?.some((d) => d.follows === key)}
             failed={!!funnels.error}
           />
           <Destinations {key} entities={noun !== 'user'} all={destinations} />

@@ -378,6 +378,9 @@
       This rule can send the message in the middle of a visit, and again soon afterwards.
       {#if repeated}In the backtest, {people(repeated)} would have had two within 30 minutes.{/if}
     </p>
-    <p>To avoid that, give the rule the condition “is not in a visit”, or a frequency cap of once a day.</p>
+    <p>
+      To avoid that, give the rule {original.key ? '' : 'the condition “is not in a visit”, or'} a frequency cap of once a
+      day.
+    </p>
   </Dialog>
 {/if}

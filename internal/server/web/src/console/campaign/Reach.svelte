@@ -58,7 +58,9 @@
   {#if counted.error}
     <p class="quiet">The people could not be counted: {counted.error}</p>
   {:else if counted.value}
-    {@const members = counted.value.audiences['reach--rule']?.enter ?? 0}
+    {@const members = ofMembers
+      ? size(counted.value, 'reach--rule')
+      : (counted.value.audiences['reach--rule']?.enter ?? 0)}
     <dl class="figures">
       <div>
         <dt>
@@ -77,7 +79,7 @@
     {#if draft.scope}
       Each {noun(draft.scope)} that starts to match after the launch sends a message to its owner, if they can be reached.
     {:else}
-      Only people who start to match after the launch get the message.
+      Only people who {ofMembers ? 'enter the audience' : 'start to match'} after the launch get the message.
     {/if}
     {#if channel.limit}Anybody who is at the channel's limit then is skipped.{/if}
   </p>

@@ -3,14 +3,15 @@
   import Loading from '../Loading.svelte'
   import { editor } from '../route.svelte'
 
-  /** The conclusion of the lift report. `failed` says that it could not be read. */
+  /** The conclusion of the lift report. `failed` says that it could not be read, and `followed` that campaigns follow the audience. */
   let {
     key,
     noun,
     report,
     measured,
     failed,
-  }: { key: string; noun: string; report?: Report; measured: boolean; failed: boolean } = $props()
+    followed,
+  }: { key: string; noun: string; report?: Report; measured: boolean; failed: boolean; followed: boolean } = $props()
 </script>
 
 <section class="card panel" aria-label="Lift">
@@ -20,6 +21,8 @@
   </div>
   {#if report}
     <p>{report.summary}</p>
+  {:else if !measured && followed}
+    <p class="quiet">Each campaign from this audience has its own holdout, goal and results.</p>
   {:else if !measured && noun !== 'user'}
     <p class="quiet">To count this campaign's conversions, <a href={editor(key)}>add a goal</a>.</p>
   {:else if !measured}

@@ -27,9 +27,11 @@ func (l *bucketLeaf) bucket(key membership.UserKey) uint64 {
 	return h.Sum64() % audience.BucketShares
 }
 
+func (l *bucketLeaf) has(key membership.UserKey) bool { return l.bucket(key) < l.limit }
+
 func (l *bucketLeaf) timed() bool { return false }
 
-func (l *bucketLeaf) holds(e *Evaluator, _ condIndex) bool { return l.bucket(e.key) < l.limit }
+func (l *bucketLeaf) holds(e *Evaluator, _ condIndex) bool { return l.has(e.key) }
 
 func (l *bucketLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	return l.holds(e, c), membership.Never

@@ -38,7 +38,20 @@ func Explain(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 		out.Session, out.Ends = explainedAt(v.begin), explainedAt(e.sessionEnd())
 	}
 	out.Gates = e.gates(&rs.decisions[d], d, rec)
+	if !st.known && !rs.decisions[d].paused() && showsTrue(&out.When) {
+		out.Gates = append(out.Gates, membership.Gate{Rule: "history", Text: "the first event is missing: an id enters no audience before an event or a trait update"})
+	}
 	return out, true
+}
+
+// showsTrue reports whether a condition, or one inside it, is true.
+func showsTrue(x *membership.Explained) bool {
+	for i := range x.Of {
+		if showsTrue(&x.Of[i]) {
+			return true
+		}
+	}
+	return x.True
 }
 
 func statusWord(s audience.Status) string { return [...]string{"active", "paused", "shadow"}[s] }

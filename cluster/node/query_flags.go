@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -75,7 +76,7 @@ func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*
 	}
 	scope := names.scopes.Of(r.Key)
 	if !public {
-		return &ofrep.Flags{Profile: *p, Names: *names.byScope[scope]}, nil
+		return names.flags(r.Key, p, names.byScope[scope]), nil
 	}
 	if scope != "" { // a browser must not learn when an entity was active
 		p.Position, p.Identified = membership.Position{}.String(), false
@@ -85,7 +86,7 @@ func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*
 	maps.DeleteFunc(p.Values, func(name string, _ any) bool { return private(name) })
 	p.Inexact, p.Omitted = slices.DeleteFunc(p.Inexact, private), slices.DeleteFunc(p.Omitted, private)
 	p.Memberships = slices.DeleteFunc(p.Memberships, func(key membership.AudienceKey) bool { return !slices.Contains(names.public.Audiences, key) })
-	return &ofrep.Flags{Profile: *p, Names: names.public}, nil
+	return names.flags(r.Key, p, &names.public), nil
 }
 
 // flagNames lists the definitions of one revision.
@@ -94,6 +95,20 @@ type flagNames struct {
 	scopes   membership.Scopes
 	byScope  map[string]*ofrep.Names // "" is that of users
 	public   ofrep.Names
+	rollouts []*audience.Definition
+}
+
+// flags adds a key's rollouts among the visible audiences to its profile. They do not depend on whether the key has a
+// history: with one, it is their member anyway.
+func (n *flagNames) flags(key membership.UserKey, p *membership.Profile, visible *ofrep.Names) *ofrep.Flags {
+	flags := &ofrep.Flags{Profile: *p, Names: *visible}
+	scope := n.scopes.Of(key)
+	for _, d := range n.rollouts {
+		if d.Scope == scope && rules.InRollout(d.When, key) && slices.Contains(visible.Audiences, d.Audience) {
+			flags.Rollouts = append(flags.Rollouts, d.Audience)
+		}
+	}
+	return flags
 }
 
 // latestNames returns the names of a revision that was the newest at some instant after the call. So what an edit
@@ -131,6 +146,7 @@ func (s *services) readNames() (*flagNames, error) {
 			addName(&names.public, def, defs)
 		}
 	}
+	names.rollouts = rules.Rollouts(defs)
 	s.names = names
 	return names, nil
 }

@@ -115,7 +115,7 @@ type NearMiss struct {
 
 // Gate is one lifecycle rule that currently applies.
 type Gate struct {
-	Rule  string `json:"rule"`          // its key in the definition
+	Rule  string `json:"rule"`          // its key in the definition, or "history" before the first event
 	Cap   string `json:"cap,omitempty"` // the cap's name, if Rule is "cap"
 	Text  string `json:"text"`
 	Until *int64 `json:"until"` // when time alone ends it

@@ -7,6 +7,8 @@ import (
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Decoder decodes the [Flags] that nodes send. Their names are most of each response and seldom change, so it
@@ -23,8 +25,9 @@ type decodedNames struct {
 // Decode returns the flags in a response. Their names are shared, and must not be changed.
 func (d *Decoder) Decode(data []byte) (*Flags, error) {
 	var parts struct {
-		Profile jsontext.Value `json:"profile"`
-		Names   jsontext.Value `json:"names"`
+		Profile  jsontext.Value           `json:"profile"`
+		Names    jsontext.Value           `json:"names"`
+		Rollouts []membership.AudienceKey `json:"rollouts"`
 	}
 	if err := jsonv2.Unmarshal(data, &parts); err != nil {
 		return nil, err
@@ -37,7 +40,7 @@ func (d *Decoder) Decode(data []byte) (*Flags, error) {
 		}
 		d.last.Store(last)
 	}
-	flags := &Flags{Names: last.names}
+	flags := &Flags{Names: last.names, Rollouts: parts.Rollouts}
 	if err := json.Unmarshal(parts.Profile, &flags.Profile); err != nil {
 		return nil, err
 	}

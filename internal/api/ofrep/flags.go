@@ -21,6 +21,12 @@ type Names struct {
 type Flags struct {
 	Profile membership.Profile `json:"profile"`
 	Names   Names              `json:"names"`
+	// Rollouts are the audiences that the key alone qualifies for. Their flags are true even before its first event.
+	Rollouts []membership.AudienceKey `json:"rollouts,omitempty"`
+}
+
+func (f *Flags) isOn(key membership.AudienceKey) bool {
+	return slices.Contains(f.Profile.Memberships, key) || slices.Contains(f.Rollouts, key)
 }
 
 // attributePrefix selects an attribute even if an audience has the same name.
@@ -50,7 +56,7 @@ func (f *Flags) appendAll(data []byte) ([]byte, error) {
 	data = append(data, `{"flags":[`...)
 	for _, key := range f.Names.Audiences {
 		after := afterNonMember
-		if slices.Contains(f.Profile.Memberships, key) {
+		if f.isOn(key) {
 			after = afterMember
 		}
 		data = append(data, beforeKey...)
@@ -89,7 +95,7 @@ func (f *Flags) one(key string) evaluation {
 }
 
 func (f *Flags) audience(key membership.AudienceKey) evaluation {
-	member, variant := slices.Contains(f.Profile.Memberships, key), "non-member"
+	member, variant := f.isOn(key), "non-member"
 	if member {
 		variant = "member"
 	}

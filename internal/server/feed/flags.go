@@ -78,6 +78,7 @@ func (f *Feed) queryFlags(ctx context.Context, v visitor) (*ofrep.Flags, error) 
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	var rollouts []usher.AudienceKey
 	return readAs(v, func(key usher.UserKey) (*ofrep.Flags, bool, error) {
 		data, err := query(ctx, f.cfg.Conn, subject.RequestPublicFlags, key)
 		if err != nil {
@@ -87,6 +88,10 @@ func (f *Feed) queryFlags(ctx context.Context, v visitor) (*ofrep.Flags, error) 
 		if err != nil {
 			return nil, false, err
 		}
+		if key == v.key {
+			rollouts = flags.Rollouts
+		}
+		flags.Rollouts = rollouts // a concealed ID keeps its own: nothing else in an empty history depends on the key
 		return flags, flags.Profile.Identified, nil
 	})
 }

@@ -119,3 +119,23 @@ func TestVisitorsWaitForHandover(t *testing.T) {
 		s.follow(token, `{"recent":["kettle"]}`)
 	}
 }
+
+func TestRolloutsAreTheSameWithoutHistoryAndWhenConcealed(t *testing.T) {
+	t.Parallel()
+	definitions := cart
+	for i := range 24 {
+		definitions += fmt.Sprintf("---\n{audience: r%d, everyone: true, when: {bucket: {percent: 50, salt: s%[1]d}}}\n", i)
+	}
+	s := startAsGateway(t, false, definitions)
+	first := s.evaluate("", anonymous, http.StatusOK)
+	s.track("Product Added", somebody, "")
+	s.Await(usher.Entered, "cart", somebody)
+	if got := s.evaluate("", anonymous, http.StatusOK); got != first {
+		t.Errorf("concealed: got %s, want %s", got, first)
+	}
+	const outside, inside = `"cart","value":false,"reason":"TARGETING_MATCH","variant":"non-`, `"cart","value":true,"reason":"TARGETING_MATCH","variant":"`
+	signed := fmt.Sprintf(`{"context": {"targetingKey": %q, "usherToken": %q}}`, somebody, s.sign(somebody))
+	if got, want := s.evaluate("", signed, http.StatusOK), strings.Replace(first, outside, inside, 1); got != want {
+		t.Errorf("with a token: got %s, want %s", got, want)
+	}
+}

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/usher-audiences/usher/internal/base/shell"
 	"github.com/usher-audiences/usher/internal/bulk/importer"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
@@ -148,7 +148,7 @@ func importCommand(f *pflag.FlagSet, source table.Table) string {
 	}
 	names := append(columnFlagNames(), "entity", "table", "query", "column-type", "format", "encoding", "sheet", "accept",
 		"from-stream", "subject", "consumer", "live-since", "covers-from", "partial", "similar", "skip-invalid")
-	command := strings.Join(append([]string{"usher", "import", shellWord(from)}, flagWords(f, names)...), " ")
+	command := strings.Join(append([]string{"usher", "import", shell.Quote(from)}, flagWords(f, names)...), " ")
 	if len(command) > lengthMax {
 		command = strings.ToValidUTF8(command[:lengthMax], "") + " ..."
 	}
@@ -164,7 +164,7 @@ func flagWords(f *pflag.FlagSet, names []string) (words []string) {
 		}
 		if values, err := f.GetStringArray(name); err == nil {
 			for _, value := range values {
-				words = append(words, "--"+name, shellWord(value))
+				words = append(words, "--"+name, shell.Quote(value))
 			}
 			continue
 		}
@@ -174,22 +174,12 @@ func flagWords(f *pflag.FlagSet, names []string) (words []string) {
 			for _, column := range slices.Sorted(maps.Keys(types)) {
 				pairs = append(pairs, column+"="+types[column])
 			}
-			words = append(words, shellWord(strings.Join(pairs, ",")))
+			words = append(words, shell.Quote(strings.Join(pairs, ",")))
 		} else if flag.Value.Type() != "bool" {
-			words = append(words, shellWord(flag.Value.String()))
+			words = append(words, shell.Quote(flag.Value.String()))
 		}
 	}
 	return words
-}
-
-// shellWord quotes text for a POSIX shell, if it needs that.
-func shellWord(text string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-./:=,+@", r)
-	}) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // confirmImport shows the check of a source and, if it is doubtful, asks on a terminal.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/usher-audiences/usher/internal/base/shell"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source/forward"
 )
@@ -58,7 +59,7 @@ func importStream(ctx context.Context, term *terminal, flags *importFlags, set *
 	case history.Next == 0:
 		term.say("the consumer %s forwards the later messages", config.Consumer)
 	case !flags.DryRun:
-		words := append([]string{"usher", "forward", shellWord(config.Stream)}, flagWords(set, append(columnFlagNames(), "subject", "consumer"))...)
+		words := append([]string{"usher", "forward", shell.Quote(config.Stream)}, flagWords(set, append(columnFlagNames(), "subject", "consumer"))...)
 		term.say("to continue with the next message, run this with the forwarder's credentials:\n  %s --start-sequence %d",
 			strings.Join(words, " "), history.Next)
 	}

@@ -20,3 +20,9 @@ func Nested(x any, path string) any {
 	}
 	return x
 }
+
+// IsBelow reports whether a path leads into the value at another.
+func IsBelow(path, parent string) bool {
+	rest, found := strings.CutPrefix(path, parent)
+	return found && strings.HasPrefix(rest, ".")
+}

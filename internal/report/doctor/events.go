@@ -30,6 +30,7 @@ type sample struct {
 	// readSession lists the definitions with a condition on the open session.
 	readSession []control.Ref
 
+	traits  ruleTraits
 	senders *senders
 	traffic *traffic
 	delays  *delays
@@ -100,6 +101,7 @@ func (s *sample) Begin(site logsample.Site) error {
 		}
 		active = append(active, d)
 	}
+	s.traits = ruleTraitsOf(active)
 	var err error
 	if s.decoder, err = rules.Compile(0, entities); err != nil {
 		return err
@@ -158,10 +160,8 @@ func (s *sample) End() []string {
 // Add counts a message if it is a recent event or trait update.
 func (s *sample) Add(m *partition.Message) {
 	at := time.Unix(0, m.Time)
-	if m.Kind == partition.TraitsMessage && at.After(s.since) {
-		if u, err := rules.DecodeTraits(m.Payload, m.Encoding); err == nil {
-			s.reading.Traits(u, at.UnixMilli())
-		}
+	if m.Kind == partition.TraitsMessage {
+		s.addUpdate(m, at)
 	}
 	if m.Kind != partition.EventMessage || !at.After(s.since) {
 		return
@@ -178,6 +178,18 @@ func (s *sample) Add(m *partition.Message) {
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.sightings.Event(ev, at.UnixMilli())
 	s.reading.Event(ev, at.UnixMilli())
+}
+
+// addUpdate counts a trait update. One of any age shows what a sync supplies.
+func (s *sample) addUpdate(m *partition.Message, at time.Time) {
+	u, err := rules.DecodeTraits(m.Payload, m.Encoding)
+	if err != nil {
+		return
+	}
+	s.traits.supplyUpdate(u, s.decoder)
+	if at.After(s.since) {
+		s.reading.Traits(u, at.UnixMilli())
+	}
 }
 
 // findings includes misread, which are the misreadings of s.reading.

@@ -67,7 +67,7 @@ func NewSite(svc *control.Service) *Site {
 	return &Site{control: svc, turn: semaphore.NewWeighted(1)}
 }
 
-// Examine returns the findings of the checks "definitions" and "events".
+// Examine returns the findings of the checks "definitions", "events" and "keys".
 func (s *Site) Examine(ctx context.Context) []bus.Finding { return s.findings(ctx, new(sample)) }
 
 // ExamineAll is the function [Examine] for a node, which has a connection and destinations already.
@@ -233,6 +233,7 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 		misread := latest.reading.Misreadings()
 		history.AddEditLosses(ctx, conn, definitions, misread)
 		r.findings = append(r.findings, latest.findings(misread)...)
+		r.findings = append(r.findings, r.keyFindings(ctx, conn, installation.Partitions, latest)...)
 	}
 	return r, nil
 }

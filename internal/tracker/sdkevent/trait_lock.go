@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/dotpath"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -14,17 +15,12 @@ type TraitLock []string
 
 // Covers reports whether a dotted path is locked, with everything below it.
 func (l TraitLock) Covers(path string) bool {
-	return slices.ContainsFunc(l, func(locked string) bool { return audience.NameCovers(locked, path) || isBelow(path, locked) })
+	return slices.ContainsFunc(l, func(locked string) bool { return audience.NameCovers(locked, path) || dotpath.IsBelow(path, locked) })
 }
 
 // reachesBelow reports whether the lock names a part of the value at a path.
 func (l TraitLock) reachesBelow(path string) bool {
-	return slices.ContainsFunc(l, func(locked string) bool { return isBelow(locked, path) })
-}
-
-func isBelow(path, parent string) bool {
-	rest, found := strings.CutPrefix(path, parent)
-	return found && strings.HasPrefix(rest, ".")
+	return slices.ContainsFunc(l, func(locked string) bool { return dotpath.IsBelow(locked, path) })
 }
 
 // DropTraits removes the locked traits from every place where a rule can read them, and returns their distinct

@@ -8,7 +8,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -19,12 +18,16 @@ func TestPropertyRolloutsPredictTheFirstEvent(t *testing.T) {
 	for seed := range uint64(200) {
 		text := "audience: a\neveryone: true\nwhen: " + toBuckets.Replace(randomCondition(rand.New(rand.NewPCG(seed, 0)), 3))
 		definitions, err := rules.Parse("a.yaml", []byte(text))
-		testutil.Must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		key := membership.UserKey(fmt.Sprint("u", seed))
 		run := dryrun.New(compile(t, text), session.Config{}, func(*membership.Published) {})
 		before, _ := run.Explain(key, 0, "a")
 		body := fmt.Appendf(nil, `{"userId":%q,"event":"A"}`, key)
-		testutil.Must(t, run.Apply(dryrun.Message{Kind: rules.EventInput, At: 1000, Seq: 1, Body: body}))
+		if err := run.Apply(dryrun.Message{Kind: rules.EventInput, At: 1000, Seq: 1, Body: body}); err != nil {
+			t.Fatal(err)
+		}
 		after, _ := run.Explain(key, run.Now(), "a")
 		if got := rules.InRollout(rules.Rollouts(definitions)[0].When, key); got != after.Member {
 			t.Fatalf("%s, %s: got %t, want %t", key, text, got, after.Member)
@@ -53,7 +56,9 @@ func TestOnlyTheKeyDecidesARollout(t *testing.T) {
 - {audience: no-plan, when: {any: [HALF, {trait: plan, exists: false}]}}
 - {attribute: plan, value: {trait: plan}}
 `, "HALF", "{bucket: {percent: 50}}")))
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var got []membership.AudienceKey
 	for _, d := range rules.Rollouts(definitions) {
 		got = append(got, d.Audience)

@@ -41,14 +41,14 @@ func TestKeyOptionsAndGatewayMetrics(t *testing.T) {
 	g := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--notice", "0",
 		"--metrics", "127.0.0.1:0", "--public-url", "https://shop.example/usher")
 	standalone := g.err.await(t, `events +(http\S+)\n +metrics +(\S+)\n`)
-	out, _ := mustRun(t, "keys", "create", "shop", "--public", "--rate", "1000", "--require-consent", "Ads", "--nats", i.url)
+	out, _ := mustRun(t, "keys", "create", "shop", "--public", "--rate", "1000", "--server-only-traits", "status,plan_*", "--require-consent", "Ads", "--nats", i.url)
 	key := strings.TrimSpace(out)
 	mustRun(t, "keys", "update", "shop", "--server-only", "Order *", "--require-consent", "", "--nats", i.url)
-	if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "1000 events/s  --server-only \"Order *\"\n") {
+	if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "1000 events/s  --server-only \"Order *\"  --server-only-traits \"status,plan_*\"\n") {
 		t.Errorf("keys list: got %s", out)
 	}
 	for events, metrics := range map[string]string{i.err.await(t, `events +(http\S+)`)[1]: i.http + "/metrics", standalone[1]: standalone[2]} {
-		exchange(t, events+"/v1/batch?writeKey="+key, `[{"event": "Seen", "userId": "u"}, {"event": "Order Completed", "userId": "u"}]`)
+		exchange(t, events+"/v1/batch?writeKey="+key, `[{"event": "Seen", "userId": "u", "traits": {"plan_id": 1}}, {"event": "Order Completed", "userId": "u"}]`)
 		exchange(t, events+"/v1/track?writeKey=wrong", `{}`)
 		got := exchange(t, metrics, "")
 		for _, want := range []string{
@@ -56,6 +56,7 @@ func TestKeyOptionsAndGatewayMetrics(t *testing.T) {
 			`usher_gateway_requests_total{key="",reason="invalid_write_key",status="401"} 1`,
 			`usher_gateway_events_total{key="shop",reason="",result="accepted"} 1`,
 			`usher_gateway_events_total{key="shop",reason="server_only",result="dropped"} 1`,
+			`usher_gateway_dropped_traits_total{key="shop"} 1`,
 			`usher_gateway_ingest_duration_seconds_count 1`,
 		} {
 			if !strings.Contains(got, want+"\n") {
@@ -79,6 +80,10 @@ func TestGatewayUsageErrors(t *testing.T) {
 		{"gateway", "--public-url", "https://shop.example/?a"},
 		{"gateway", "--public-url", "https://shop.example/v1/"},
 		{"keys", "create", "backend", "--server-only", "Order Completed"},
+		{"keys", "create", "backend", "--server-only-traits", "status"},
+		{"keys", "create", "shop", "--public", "--server-only-traits", "traits.status"},
+		{"keys", "create", "shop", "--public", "--server-only-traits", "*_id"},
+		{"keys", "create", "shop", "--public", "--server-only-traits", "status, plan"},
 		{"keys", "create", "shop", "--require-consent", ""},
 	} {
 		if code, _, err := usherRun(t, args...); code != 2 || !strings.Contains(err, args[len(args)-2]) {

@@ -129,7 +129,7 @@ func CheckKey(key *bus.WriteKey) error {
 	}
 	for _, path := range key.ServerOnlyTraits {
 		if !IsTraitPattern(path) {
-			const want = `want one trait, such as status or account.tier, without "traits."; a * may only end it`
+			const want = `want one trait, such as status or account.tier, without "traits." or outer spaces; a * may only end it`
 			return &FieldError{"serverOnlyTraits", fmt.Sprintf(" %.80q: %s", path, want)}
 		}
 	}

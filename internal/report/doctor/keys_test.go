@@ -33,14 +33,17 @@ func TestSyncedTraitsThatPagesMaySet(t *testing.T) {
 	notes := func() []bus.Finding {
 		return slices.DeleteFunc(s.warnings(), func(f bus.Finding) bool { return f.Check != "keys" })
 	}
+	client, err := usher.Connect(s.Conn().NATS().ConnectedUrl())
+	testutil.Must(t, err)
+	t.Cleanup(client.Close)
 	for key, traits := range map[usher.UserKey]map[string]any{
 		"ann":     {"status": nil, "plan_id": 1, "news": true, "contact": "c", "name": "Ann"},
 		"team:1":  {"seats": 1, "theme": "dark"},
 		"store:1": {"hours": 1},
 	} {
-		testutil.Must(t, s.Client.UpdateTraits(ctx, key, traits))
+		testutil.Must(t, client.UpdateTraits(ctx, key, traits))
 	}
-	_, err := keys.Create(ctx, &bus.WriteKey{Name: "backend"})
+	_, err = keys.Create(ctx, &bus.WriteKey{Name: "backend"})
 	testutil.Must(t, err)
 	wantFindings(t, notes())
 

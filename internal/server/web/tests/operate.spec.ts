@@ -226,8 +226,12 @@ test('lists are uploaded, exported and erased, and credentials are managed and a
   await expect(page.getByRole('alert')).toContainText('origins')
   await inspect('key-form')
   await field(page, 'Allowed origins').fill('https://shop.example')
+  await field(page, 'Server-only traits').fill('status\nplan_*')
   await button(page, 'Save').click()
   await expect(page.getByRole('row', { name: /shop/ })).toContainText('https://shop.example')
+  await button(page, 'Edit shop').click()
+  await expect(field(page, 'Server-only traits')).toHaveValue('status\nplan_*')
+  await button(page, 'Cancel').click()
   await inspect('keys')
   await steps.confirm(page, 'Revoke shop', 'Revoke')
 

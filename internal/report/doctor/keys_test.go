@@ -1,11 +1,12 @@
 package doctor_test
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 
-	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -33,17 +34,19 @@ func TestSyncedTraitsThatPagesMaySet(t *testing.T) {
 	notes := func() []bus.Finding {
 		return slices.DeleteFunc(s.warnings(), func(f bus.Finding) bool { return f.Check != "keys" })
 	}
-	client, err := usher.Connect(s.Conn().NATS().ConnectedUrl())
-	testutil.Must(t, err)
-	t.Cleanup(client.Close)
-	for key, traits := range map[usher.UserKey]map[string]any{
+	for key, traits := range map[string]map[string]any{
 		"ann":     {"status": nil, "plan_id": 1, "news": true, "contact": "c", "name": "Ann"},
 		"team:1":  {"seats": 1, "theme": "dark"},
 		"store:1": {"hours": 1},
 	} {
-		testutil.Must(t, client.UpdateTraits(ctx, key, traits))
+		token, err := subject.Encode(key)
+		testutil.Must(t, err)
+		update, err := json.Marshal(map[string]any{"userId": key, "traits": traits})
+		testutil.Must(t, err)
+		_, err = s.Conn().NATS().Request("traits."+string(token), update, testutil.Timeout)
+		testutil.Must(t, err)
 	}
-	_, err = keys.Create(ctx, &bus.WriteKey{Name: "backend"})
+	_, err := keys.Create(ctx, &bus.WriteKey{Name: "backend"})
 	testutil.Must(t, err)
 	wantFindings(t, notes())
 

@@ -111,6 +111,7 @@ export function unshown(doc: Document): string[] {
     'scope',
     'status',
     'public',
+    'follow', // a campaign's page says which audience it follows
     'when',
     'carry',
     ...Object.keys(mappings),

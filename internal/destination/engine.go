@@ -78,7 +78,7 @@ type Config struct {
 	reach    *control.Reach
 }
 
-// Engine delivers to one destination.
+// Engine delivers to one destination. Its configuration never changes: an edit or a pause replaces it (rule 40).
 type Engine struct {
 	cfg     Config
 	nc      *nats.Conn
@@ -107,13 +107,18 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{
-		cfg: cfg, nc: nc, js: js, durable: cfg.durable(),
-		filter: &filter{cfg: d, rule: cfg.rule, reach: cfg.reach, read: streamReader(nc)},
-		log:    cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
+		cfg:     cfg,
+		nc:      nc,
+		js:      js,
+		durable: cfg.durable(),
+		filter:  &filter{cfg: d, rule: cfg.rule, reach: cfg.reach, read: streamReader(nc)},
+		log:     cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
 	}
 	e.windowMax.Store(gapWindowMax)
 	e.filter.barrier = newBarrier(nc, e.log, &e.filter.gaps).pass
-	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) { return askRecipient(ctx, nc, r) }
+	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) {
+		return askRecipient(ctx, nc, r)
+	}
 	e.filter.attributes = readsUser(cfg.Sender)
 	if cfg.Sender != nil {
 		e.filter.adapt(cfg.Sender.Limits())
@@ -122,7 +127,8 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 		e.filter.ahead = &readAhead{read: e.storedSequences}
 	}
 	if sender, ok := cfg.Sender.(keyed); ok {
-		e.filter.keyFields, e.filter.byID = sender.KeyFields(), sender.FindsByID()
+		e.filter.keyFields = sender.KeyFields()
+		e.filter.byID = sender.FindsByID()
 	}
 	return e, nil
 }
@@ -149,8 +155,10 @@ func (e *Engine) policy() policy {
 	d := &e.cfg.Destination
 	generic := cmp.Or(d.To, "http") == "http"
 	return policy{
-		attempts: cmp.Or(d.Attempts, defaultAttempts), pauses: e.cfg.stored(),
-		retriesRejected: generic && !e.cfg.stored(), retriesEndpoint: generic && e.cfg.stored(),
+		attempts:        cmp.Or(d.Attempts, defaultAttempts),
+		pauses:          e.cfg.stored(),
+		retriesRejected: generic && !e.cfg.stored(),
+		retriesEndpoint: generic && e.cfg.stored(),
 	}
 }
 
@@ -173,22 +181,30 @@ func (e *Engine) Prepare(ctx context.Context) (created bool, err error) {
 	return created, err
 }
 
+// consumer returns the destination's consumer, which it creates if necessary.
 func (e *Engine) consumer(ctx context.Context) (c jetstream.Consumer, created bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	stream, err := e.js.Stream(ctx, subject.StreamTransitions)
-	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) {
+	noJetStream := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled)
+	if noJetStream || errors.Is(err, jetstream.ErrStreamNotFound) {
 		err = fmt.Errorf("%w: %w", usher.ErrNotInstalled, err)
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("open the transitions: %w", err)
 	}
-	if c, err = stream.Consumer(ctx, e.durable); !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		if err == nil {
-			c, err = e.followEdit(ctx, c)
-		}
-		return c, false, err
+	c, err = stream.Consumer(ctx, e.durable)
+	switch {
+	case err == nil:
+		c, err = e.followEdit(ctx, c)
+	case errors.Is(err, jetstream.ErrConsumerNotFound):
+		return e.createConsumer(ctx, stream)
 	}
+	return c, false, err
+}
+
+// createConsumer returns a new consumer and true, or the one that another process has just created.
+func (e *Engine) createConsumer(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, bool, error) {
 	if err := e.checkAudience(ctx); err != nil {
 		return nil, false, err
 	}
@@ -196,37 +212,51 @@ func (e *Engine) consumer(ctx context.Context) (c jetstream.Consumer, created bo
 	if err != nil {
 		return nil, false, err
 	}
-	if c, err = stream.CreateConsumer(ctx, cfg); e.learnLimit(err, cfg.MaxAckPending) {
+	c, err := stream.CreateConsumer(ctx, cfg)
+	if e.learnLimit(err, cfg.MaxAckPending) {
 		cfg.MaxAckPending = e.idleWindow()
 		c, err = stream.CreateConsumer(ctx, cfg)
 	}
-	if errors.Is(err, jetstream.ErrConsumerExists) { // another process was faster
+	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, e.durable)
 		return c, false, err
 	}
 	return c, err == nil, err
 }
 
+// consumerConfig describes a new consumer of a stream that ends at lastSeq.
 func (e *Engine) consumerConfig(ctx context.Context, lastSeq uint64) (jetstream.ConsumerConfig, error) {
 	d := &e.cfg.Destination
 	cfg := jetstream.ConsumerConfig{
-		Durable: e.durable, FilterSubjects: e.filterSubjects(), DeliverPolicy: jetstream.DeliverNewPolicy,
-		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxAckPending: e.idleWindow(), MaxDeliver: -1,
-		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{pinGroup}, PinnedTTL: pinTimeout,
-		Metadata: map[string]string{reportKey: (&report{State: StateRunning}).encode()},
+		Durable:        e.durable,
+		FilterSubjects: e.filterSubjects(),
+		DeliverPolicy:  jetstream.DeliverNewPolicy,
+		Metadata:       map[string]string{reportKey: (&report{State: StateRunning}).encode()},
+
+		AckPolicy:     jetstream.AckExplicitPolicy,
+		AckWait:       ackWait,
+		MaxAckPending: e.idleWindow(),
+		MaxDeliver:    -1, // the scheduler counts the attempts
+
+		// Only the holder of the pin receives (rule 34a).
+		PriorityPolicy: jetstream.PriorityPolicyPinned,
+		PriorityGroups: []string{pinGroup},
+		PinnedTTL:      pinTimeout,
 	}
 	if e.cfg.stored() {
 		cfg.Metadata[ownerKey] = "nodes"
 	}
-	if d.FromMembers {
-		cfg.DeliverPolicy, cfg.Metadata[beganKey] = jetstream.DeliverAllPolicy, strconv.FormatUint(lastSeq, 10)
+	if d.FromMembers { // rule 37a
+		cfg.DeliverPolicy = jetstream.DeliverAllPolicy
+		cfg.Metadata[beganKey] = strconv.FormatUint(lastSeq, 10)
 	} else if since := e.cfg.Since; !since.IsZero() {
 		// NATS may resolve a consumer's start time on a replica that is catching up, and then delivers older messages.
 		first, err := e.filter.read(ctx, query{Since: &since, Next: ">"})
 		if err != nil {
 			return cfg, err
 		}
-		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, lastSeq+1
+		cfg.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+		cfg.OptStartSeq = lastSeq + 1
 		if first != nil {
 			cfg.OptStartSeq = first.seq
 		}
@@ -248,7 +278,8 @@ func (e *Engine) checkAudience(ctx context.Context) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := client.Count(ctx, e.cfg.Destination.Audience); errors.Is(err, usher.ErrNoAudience) || errors.Is(err, usher.ErrAudience) {
+	_, err = client.Count(ctx, e.cfg.Destination.Audience)
+	if errors.Is(err, usher.ErrNoAudience) || errors.Is(err, usher.ErrAudience) {
 		return err
 	}
 	return nil
@@ -259,11 +290,13 @@ func (e *Engine) checkAudience(ctx context.Context) error {
 func (e *Engine) Run(ctx context.Context) error {
 	consumer, _, err := e.consumer(ctx)
 	if err == nil {
-		if e.cfg.Destination.FromMembers && consumer.CachedInfo().Config.Metadata[beganKey] == "" {
+		d := &e.cfg.Destination
+		info := consumer.CachedInfo()
+		if d.FromMembers && info.Config.Metadata[beganKey] == "" {
 			e.log.Warn("existing members are not sent", "reason", catalog.LateFromMembers)
 		}
-		if e.readSwitch(consumer.CachedInfo()) {
-			e.log.Warn("the webhook is paused", "reason", restoreAdvice(e.cfg.Destination.Name, KindWebhook, e.cfg.Destination.Mode))
+		if paused := e.readSwitch(info); paused {
+			e.log.Warn("the webhook is paused", "reason", restoreAdvice(d.Name, KindWebhook, d.Mode))
 		}
 		err = newSubscription(e, consumer).run(ctx)
 	}
@@ -280,22 +313,25 @@ func (e *Engine) Close() {
 	}
 }
 
-// acknowledge sends the replies that settle messages, until the server confirms
-// them or ctx ends. One connection keeps their order, so the last confirms all.
+// acknowledge sends the replies that settle messages, until the server confirms them or ctx ends (rule 35b).
 func (e *Engine) acknowledge(ctx context.Context, outcomes []outcome) error {
 	for {
 		err := e.acknowledgeOnce(ctx, outcomes)
 		if err == nil {
 			e.deleteRemovals(ctx, outcomes)
+			return nil
 		}
-		if err == nil || e.nc.IsClosed() || retry.Sleep(ctx, 250*time.Millisecond) != nil {
+		if e.nc.IsClosed() || retry.Sleep(ctx, 250*time.Millisecond) != nil {
 			return err
 		}
 	}
 }
 
+// acknowledgeOnce waits only for the last reply. One connection keeps their order, so that confirms all, unless the
+// connection was replaced meanwhile.
 func (e *Engine) acknowledgeOnce(ctx context.Context, outcomes []outcome) error {
-	reconnects, last := e.nc.Stats().Reconnects, len(outcomes)-1
+	reconnects := e.nc.Stats().Reconnects
+	last := len(outcomes) - 1
 	for _, o := range outcomes[:last] {
 		if err := e.nc.Publish(o.reply, o.acknowledgement()); err != nil {
 			return err

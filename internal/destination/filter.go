@@ -18,7 +18,8 @@ import (
 // checking that its user was not erased.
 const freshFor = 100 * time.Millisecond
 
-// filter decides whether a transition is sent.
+// filter decides whether a transition is sent. Concurrent requests share it: once its engine runs, only gaps and the
+// atomic fields change.
 type filter struct {
 	cfg   *preset.Config
 	rule  control.Rule
@@ -47,13 +48,14 @@ type filter struct {
 
 	// scheduler is that of a campaign's current term, or nil.
 	scheduler  atomic.Pointer[scheduler]
-	readDenied atomic.Bool
+	readDenied atomic.Bool  // the credentials may not read single transitions, so a mirror sends unchecked
 	skipUntil  atomic.Int64 // the switches' later SkipUntil in Unix milliseconds; 0 or less for none
 }
 
 // adapt notes what the receiver does with the transitions.
 func (f *filter) adapt(limits preset.Limits) {
-	f.joins, f.stateOnly = limits.JoinsIdentities, limits.Spacing > 0
+	f.joins = limits.JoinsIdentities
+	f.stateOnly = limits.Spacing > 0
 }
 
 // verdict has one of send, skip and wait set.
@@ -68,28 +70,45 @@ type verdict struct {
 
 // onArrival returns the reason to skip a transition that needs no look-up.
 func (f *filter) onArrival(r *record) Skip {
-	trigger := f.cfg.Mode == preset.Trigger
 	switch {
-	case !f.reads(r):
+	case f.ignores(r):
 		return skipIgnored
-	case trigger && r.Type == usher.Exited, r.Scope != "" && f.cfg.Audience == usher.AllAudiences:
-		return skipIgnored
-	case r.Cause == usher.CauseChanged && (trigger || f.byID && r.Type == usher.Exited):
-		return skipIgnored
-	case f.cfg.KnownOnly && r.UserID == "" && (!trigger || r.Scope == ""): // an entity's owner may have signed in since
+	case f.unidentified(r):
 		return SkipAnonymous
-	case r.Type == usher.Entered && sharedid.Only(r.UserID, string(r.Key)): // its address and its history are of different people
-		return SkipAnonymous
-	case trigger:
+	case f.cfg.Mode == preset.Trigger:
 		return f.ineligible(r)
 	}
 	return ""
 }
 
+// ignores reports whether a transition is of a kind that the destination never sends.
+func (f *filter) ignores(r *record) bool {
+	unnamedEntities := r.Scope != "" && f.cfg.Audience == usher.AllAudiences
+	if !f.reads(r) || unnamedEntities {
+		return true
+	}
+	exit := r.Type == usher.Exited
+	changedValue := r.Cause == usher.CauseChanged
+	if f.cfg.Mode == preset.Trigger {
+		return exit || changedValue
+	}
+	return f.byID && exit && changedValue
+}
+
+// unidentified reports whether a transition lacks the identity that the destination needs.
+func (f *filter) unidentified(r *record) bool {
+	ownerDecides := f.cfg.Mode == preset.Trigger && r.Scope != "" // an entity's owner may have signed in since
+	if f.cfg.KnownOnly && r.UserID == "" && !ownerDecides {
+		return true
+	}
+	// The address and the history of a shared id are of different people.
+	return r.Type == usher.Entered && sharedid.Only(r.UserID, string(r.Key))
+}
+
 // ineligible returns why an entry's cause or age rules out a trigger.
 func (f *filter) ineligible(entry *record) Skip {
 	switch {
-	case entry.Cause == usher.CauseRuleChanged, f.rule.Precedes(entry.Audience, entry.Version):
+	case entry.Cause == usher.CauseRuleChanged, f.rule.Precedes(entry.Audience, entry.Version): // rule 33
 		return SkipRuleChanged
 	case entry.Cause == usher.CauseReconciled:
 		return SkipReconciled
@@ -122,30 +141,21 @@ func (f *filter) refresh(ctx context.Context, d *delivery) {
 
 // needsRead reports whether beforeAttempt would read the stream.
 func (f *filter) needsRead(d *delivery) bool {
-	if f.cfg.Mode == preset.Trigger || d.onlyCurrent || f.joins && d.isMerge(usher.Exited) {
+	joinedExit := f.joins && d.isMerge(usher.Exited)
+	if f.cfg.Mode == preset.Trigger || d.onlyCurrent || joinedExit {
 		return true
 	}
-	if !f.readDenied.Load() && (f.cfg.RemoveErased || f.isKeyedExit(d) || f.precedesSkip(d.record)) {
-		return true
+	if f.readDenied.Load() {
+		return false
 	}
-	return (d.failures > 0 || !d.fresh()) && !f.readDenied.Load()
+	hasWaited := d.failures > 0 || !d.fresh()
+	return hasWaited || f.cfg.RemoveErased || f.isKeyedExit(d) || f.precedesSkip(d.record)
 }
 
 // beforeAttempt decides on the current state of the membership record.
 func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error) {
 	if f.cfg.Mode == preset.Trigger {
-		v, err := f.trigger(ctx, d)
-		if errors.Is(err, errBehind) {
-			return verdict{wait: min(max(time.Since(d.arrived)/4, recheckAfter/4), retryWaitMin)}, nil
-		}
-		dropsMessage := f.cfg.Channel != "" && v.skip != "" && !v.staysOpen()
-		decides := err == nil && (v.send != nil || dropsMessage)
-		if decides && f.paused != nil {
-			if paused, err := f.paused(ctx); err != nil || paused {
-				return verdict{wait: retryWaitMin}, err
-			}
-		}
-		return v, err
+		return f.beforeTrigger(ctx, d)
 	}
 	v, err := f.mirror(ctx, d)
 	if errors.Is(err, errReadDenied) && !d.onlyCurrent {
@@ -155,19 +165,43 @@ func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error
 	return v, err
 }
 
+// beforeTrigger decides on a trigger's entry. It reads the switches last, before a verdict that cannot be undone
+// (rule 40b).
+func (f *filter) beforeTrigger(ctx context.Context, d *delivery) (verdict, error) {
+	v, err := f.trigger(ctx, d)
+	if errors.Is(err, errBehind) {
+		waited := max(time.Since(d.arrived), recheckAfter)
+		return verdict{wait: min(waited/4, retryWaitMin)}, nil
+	}
+	if err != nil {
+		return v, err
+	}
+	dropsMessage := f.cfg.Channel != "" && v.skip != "" && !v.staysOpen()
+	final := v.send != nil || dropsMessage
+	if final && f.paused != nil {
+		if paused, err := f.paused(ctx); err != nil || paused {
+			return verdict{wait: retryWaitMin}, err
+		}
+	}
+	return v, nil
+}
+
+// mirror sends a transition unless its user was erased, or a later one makes it wrong or needless.
 func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 	if d.isRemoval() {
 		return f.removal(ctx, d)
 	}
 	last, erased, err := f.latest(ctx, d.record)
-	switch {
-	case err != nil || erased:
+	if err != nil || erased {
 		return verdict{skip: SkipErased}, err
+	}
+	superseded := last.seq != d.seq
+	switch {
 	case f.isKeyedExit(d):
 		return f.keyedExit(ctx, d, last)
-	case last.seq != d.seq && last.seq <= d.began:
+	case superseded && last.seq <= d.began: // a past membership (rule 37b)
 		return verdict{skip: skipIgnored}, nil
-	case last.seq != d.seq && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaceable(d.record)):
+	case superseded && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaceable(d.record)):
 		return verdict{skip: SkipSuperseded}, nil
 	case f.joins && d.isMerge(usher.Exited):
 		return f.mergeExit(ctx, d)
@@ -178,8 +212,8 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 	return verdict{send: d.record}, nil
 }
 
-// replaceable reports whether a later transition makes this one needless. An anonymous user's exit may carry the
-// address of a profile that the later one does not reach.
+// replaceable reports whether a later transition makes this one needless (rule 35d). An anonymous user's exit may
+// carry the address of a profile that the later one does not reach.
 func (f *filter) replaceable(r *record) bool {
 	return f.stateOnly && (r.Type == usher.Entered || r.UserID != "" || len(r.carried()) == 0)
 }
@@ -198,6 +232,7 @@ func (f *filter) latest(ctx context.Context, r *record) (last *record, erased bo
 	return last, same == nil, err
 }
 
+// trigger sends an entry if its membership still lasts. It returns errBehind while that may be about to change.
 func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	if d.initial { // the destination was a mirror with from: members
 		return verdict{skip: SkipRuleChanged}, nil
@@ -205,7 +240,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	if skip := f.ineligible(d.record); skip != "" {
 		return verdict{skip: skip}, nil
 	}
-	if f.heldUntil(d).After(time.Now()) {
+	if f.heldUntil(d).After(time.Now()) { // rule 38b
 		return verdict{}, errBehind
 	}
 	if d.isMerge(usher.Entered) && d.UserID != "" {
@@ -213,9 +248,19 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 			return v, err
 		}
 	}
+	return f.followMembership(ctx, d)
+}
+
+// followMembership decides on the entry that now stands for d's membership, which is usually d's own. It passes the
+// barrier before each read of a membership record (rule 38a).
+func (f *filter) followMembership(ctx context.Context, d *delivery) (verdict, error) {
 	entry := d.record
 	for range mergeChainMax + gap.Kept { // each merge and each changed value is a step
-		request := CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != "", Revision: f.rule.Revision}
+		request := CaughtUpRequest{
+			Key:       entry.Key,
+			Anonymous: entry.UserID == "" || entry.Scope != "",
+			Revision:  f.rule.Revision, // rule 33
+		}
 		if err := f.barrier(ctx, request); err != nil {
 			return verdict{}, err
 		}
@@ -224,7 +269,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		case err != nil || erased:
 			return verdict{skip: SkipErased}, err
 		case last.seq == entry.seq:
-			if until, _ := f.gapWait(d); until.After(time.Now()) {
+			if until, _ := f.gapWait(d); until.After(time.Now()) { // the barrier has just reported a gap
 				return verdict{}, errBehind
 			}
 			return f.addressed(ctx, d, entry)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -65,18 +64,18 @@ const (
 // errBehind means that a membership record may be about to change.
 var errBehind = errors.New("the user's partition has not caught up with its log")
 
-// barrier holds a trigger back until the user's membership record is current. While a
-// partition is behind, one of its users at a time is checked, so that the others do not
-// occupy the destination's requests.
+// barrier holds a trigger back until the user's membership record is current (rule 38a). While a partition is behind,
+// one of its users at a time is checked, so that the others do not occupy the destination's requests.
 type barrier struct {
 	nc   *nats.Conn
 	log  *slog.Logger
 	gaps *gapView
 
-	mu         sync.Mutex
-	denied     bool
-	partitions int               // 0 before the first response
-	closed     map[int]time.Time // until when, by partition or other scope
+	mu         sync.Mutex // guards the fields below; it is not held during a request
+	denied     bool       // the credentials may not ask, so every entry passes
+	partitions int        // 0 before the first response
+	// closed has the partitions and other scopes that were behind at their last check, each with the time of its next.
+	closed map[int]time.Time
 }
 
 func newBarrier(nc *nats.Conn, log *slog.Logger, gaps *gapView) *barrier {
@@ -106,20 +105,28 @@ func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
 	}
 	b.partitions = response.Partitions
 	for _, scope := range b.scopes(token, r.Anonymous) {
-		switch {
-		case scope == scopeAnonymous && response.Behind == BehindOthers, scope >= 0 && response.Behind == BehindPartition:
-			b.closed[scope] = time.Now().Add(recheckAfter)
-		case scope < 0 || response.Behind != BehindOthers:
-			delete(b.closed, scope)
-		case !b.closed[scope].IsZero(): // it was not checked, so the next user may do so
-			b.closed[scope] = time.Now()
-		}
+		b.updateScope(scope, response.Behind)
 	}
 	if response.Behind != "" {
 		return errBehind
 	}
 	b.gaps.observe(response.Gaps)
 	return nil
+}
+
+// updateScope opens or closes a scope after a response. The caller holds b.mu.
+func (b *barrier) updateScope(scope int, behind Behind) {
+	isPartition := scope >= 0
+	switch {
+	case isPartition && behind == BehindPartition, scope == scopeAnonymous && behind == BehindOthers:
+		b.closed[scope] = time.Now().Add(recheckAfter)
+	case isPartition && behind == BehindOthers: // it was not checked, so the next user may do so
+		if _, closed := b.closed[scope]; closed {
+			b.closed[scope] = time.Now()
+		}
+	default:
+		delete(b.closed, scope)
+	}
 }
 
 // scopes returns what a user depends on. The caller holds b.mu.
@@ -141,7 +148,8 @@ func (b *barrier) admit(token subject.Token, anonymous bool) (bool, error) {
 	if b.denied {
 		return false, nil
 	}
-	now, scopes := time.Now(), b.scopes(token, anonymous)
+	now := time.Now()
+	scopes := b.scopes(token, anonymous)
 	for _, scope := range scopes {
 		if now.Before(b.closed[scope]) {
 			return false, errBehind
@@ -149,7 +157,7 @@ func (b *barrier) admit(token subject.Token, anonymous bool) (bool, error) {
 	}
 	for _, scope := range scopes {
 		if _, closed := b.closed[scope]; closed {
-			b.closed[scope] = now.Add(caughtUpTimeout)
+			b.closed[scope] = now.Add(caughtUpTimeout) // the other users wait for this response
 		}
 	}
 	return true, nil
@@ -157,14 +165,13 @@ func (b *barrier) admit(token subject.Token, anonymous bool) (bool, error) {
 
 // failed accounts for a request without a usable response. The caller holds b.mu.
 func (b *barrier) failed(err error) error {
-	last := b.nc.LastError()
-	if !errors.Is(last, nats.ErrPermissionViolation) || !strings.Contains(last.Error(), SubjectCaughtUp) {
+	if natslink.Denial(b.nc, SubjectCaughtUp) == nil {
 		b.closed[scopeAll] = time.Now().Add(recheckAfter)
 		return fmt.Errorf("the trigger waits until a node confirms that the log is processed: %w", err)
 	}
 	if !b.denied {
-		b.log.Warn("triggers may reach users whose exit is still in a backlog: permit the subject, as deploy/nats/users.conf does, and restart",
-			"subject", SubjectCaughtUp)
+		b.log.Warn("triggers may reach users whose exit is still in a backlog: "+
+			"permit the subject, as deploy/nats/users.conf does, and restart", "subject", SubjectCaughtUp)
 	}
 	b.denied = true
 	return nil

@@ -53,9 +53,11 @@ func (x *outcomeIndex) slot(i int) string { return strconv.Itoa((x.First + i) % 
 // last. It reports whether it started any.
 func (x *outcomeIndex) extend(last, entries []logEntry) (changed bool) {
 	if len(x.Starts) == 0 {
-		x.Starts, changed = []uint64{0}, true
+		x.Starts = []uint64{0}
+		changed = true
 	}
-	size, end := len(last), x.Starts[len(x.Starts)-1]
+	size := len(last)
+	end := x.Starts[len(x.Starts)-1]
 	if size > 0 {
 		end = last[size-1].seq
 	}
@@ -63,13 +65,17 @@ func (x *outcomeIndex) extend(last, entries []logEntry) (changed bool) {
 		if entries[i].seq <= end {
 			continue
 		}
-		if end = entries[i].seq; size >= pageEntries {
-			x.Starts, size, changed = append(x.Starts, end), 0, true
+		end = entries[i].seq
+		if size >= pageEntries {
+			x.Starts = append(x.Starts, end)
+			size = 0
+			changed = true
 		}
 		size++
 	}
 	if excess := len(x.Starts) - pagesMax; excess > 0 {
-		x.First, x.Starts = x.First+excess, x.Starts[excess:]
+		x.First += excess
+		x.Starts = x.Starts[excess:]
 	}
 	return changed
 }
@@ -82,19 +88,23 @@ type outcomeLog struct {
 	log            *slog.Logger
 	added          chan struct{} // has a value while entries wait
 
-	flushing sync.Mutex // held during a flush
+	flushing sync.Mutex // held during a flush, and taken before mu
 
-	mu        sync.Mutex
-	unflushed []logEntry
+	mu        sync.Mutex // guards unflushed; it is not held during a write
+	unflushed []logEntry // at most unflushedMax
 }
 
 func (s *Service) outcomeLog(durable string) *outcomeLog {
 	return &outcomeLog{
-		name: durable, indexes: s.conn.Records(outcomeRecords), pages: s.conn.Records(outcomeRecords + durable),
-		log: s.log, added: make(chan struct{}, 1),
+		name:    durable,
+		indexes: s.conn.Records(outcomeRecords),
+		pages:   s.conn.Records(outcomeRecords + durable),
+		log:     s.log,
+		added:   make(chan struct{}, 1),
 	}
 }
 
+// add queues outcomes for the next flush.
 func (l *outcomeLog) add(outcomes ...outcome) {
 	if l == nil {
 		return
@@ -103,18 +113,25 @@ func (l *outcomeLog) add(outcomes ...outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, o := range outcomes {
-		e := logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, ending: ending{Outcome: OutcomeDelivered}}
-		switch {
-		case o.skip == skipIgnored || o.skip == SkipErased || o.At.IsZero() || len(l.unflushed) >= unflushedMax:
+		unlogged := o.skip == skipIgnored || o.skip == SkipErased || o.At.IsZero()
+		if unlogged || len(l.unflushed) >= unflushedMax {
 			continue
-		case o.skip != "":
-			e.ending = ending{Outcome: OutcomeSkipped, Reason: string(o.skip), OpenFor: o.openFor, Guest: o.openFor > 0 && o.UserID == ""}
-		case o.failure != "":
-			e.ending = ending{Outcome: OutcomeFailed, Reason: o.failure}
 		}
-		l.unflushed = append(l.unflushed, e)
+		l.unflushed = append(l.unflushed, logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, ending: o.ending()})
 		notify(l.added)
 	}
+}
+
+// ending returns what the log keeps of an outcome.
+func (o *outcome) ending() ending {
+	switch {
+	case o.skip != "":
+		guest := o.openFor > 0 && o.UserID == ""
+		return ending{Outcome: OutcomeSkipped, Reason: string(o.skip), OpenFor: o.openFor, Guest: guest}
+	case o.failure != "":
+		return ending{Outcome: OutcomeFailed, Reason: o.failure}
+	}
+	return ending{Outcome: OutcomeDelivered}
 }
 
 // start flushes soon after entries are added. The returned function flushes the rest and stops.
@@ -187,7 +204,8 @@ func (l *outcomeLog) store(ctx context.Context, entries []logEntry) ([]logEntry,
 	index, err := l.reserve(ctx, entries)
 	for err == nil && len(entries) > 0 {
 		i := index.pageOf(entries[0].seq)
-		n := slices.IndexFunc(entries, func(e logEntry) bool { return i+1 < len(index.Starts) && e.seq >= index.Starts[i+1] })
+		onLaterPage := func(e logEntry) bool { return i+1 < len(index.Starts) && e.seq >= index.Starts[i+1] }
+		n := slices.IndexFunc(entries, onLaterPage)
 		if n < 0 {
 			n = len(entries)
 		}
@@ -218,7 +236,7 @@ func (l *outcomeLog) reserve(ctx context.Context, entries []logEntry) (*outcomeI
 	return index, err
 }
 
-// addToPage replaces a damaged page.
+// addToPage merges entries into page i. It replaces a damaged page.
 func (l *outcomeLog) addToPage(ctx context.Context, index *outcomeIndex, i int, entries []logEntry) error {
 	stored, revision, err := l.readPage(ctx, index, i)
 	if err == nil || errors.Is(err, errPageDamaged) {
@@ -251,7 +269,8 @@ func (l *outcomeLog) find(ctx context.Context, transitions []*record) (map[uint6
 	if err != nil {
 		return nil, err
 	}
-	found, pages := make(map[uint64]logEntry), make(map[int][]logEntry)
+	found := make(map[uint64]logEntry)
+	pages := make(map[int][]logEntry)
 	for _, r := range transitions {
 		i := index.pageOf(r.seq)
 		if _, read := pages[i]; !read && i >= 0 {
@@ -259,7 +278,8 @@ func (l *outcomeLog) find(ctx context.Context, transitions []*record) (map[uint6
 				return nil, err
 			}
 		}
-		if j, ok := slices.BinarySearchFunc(pages[i], logEntry{seq: r.seq}, bySequence); ok && pages[i][j].at == r.At.UnixMilli() {
+		j, ok := slices.BinarySearchFunc(pages[i], logEntry{seq: r.seq}, bySequence)
+		if ok && pages[i][j].at == r.At.UnixMilli() {
 			found[r.seq] = pages[i][j]
 		}
 	}
@@ -278,15 +298,23 @@ func (s *Service) sweepOutcomes(ctx context.Context) error {
 		return err
 	}
 	all, err := s.all(ctx)
+	if err != nil {
+		return err
+	}
 	owners := byGeneration(all)
 	for _, name := range names {
-		if d := owners[generationOf(name)]; err != nil || d != nil && (name == d.durable() || d.invalid != nil) {
+		d := owners[generationOf(name)]
+		used := d != nil && (name == d.durable() || d.invalid != nil)
+		if used {
 			continue
 		}
 		l := s.outcomeLog(name)
-		if err = l.pages.Purge(ctx, "*"); err == nil {
-			err = l.indexes.Purge(ctx, name)
+		if err := l.pages.Purge(ctx, "*"); err != nil {
+			return err
+		}
+		if err := l.indexes.Purge(ctx, name); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

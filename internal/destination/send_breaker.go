@@ -33,12 +33,12 @@ func backoff(first, longest time.Duration, n int) time.Duration {
 }
 
 // breaker tells failures of the receiver from failures of single users. While
-// it is open, single probes are sent and failures use no attempts.
+// it is open, single probes are sent and failures use no attempts. The scheduler's mutex guards it.
 type breaker struct {
-	state     State // StateOutage or StateBlocked while open, else empty
-	successes uint64
-	streak    int // users who failed since the last success
-	threshold int // the streak that is an outage; 0 means outageUsers
+	state     State  // StateOutage or StateBlocked while open, else empty
+	successes uint64 // delivered requests; it only grows
+	streak    int    // users who failed since the last success
+	threshold int    // the streak that is an outage; 0 means outageUsers
 
 	recovered time.Time // when a success last ended an outage
 	allowance int       // of quick probes, in the current or last outage
@@ -64,18 +64,32 @@ func (b *breaker) fail(now time.Time, first, blocked bool) {
 	if first {
 		b.streak++
 	}
-	if !b.open() && (!first || !blocked && b.streak < cmp.Or(b.threshold, outageUsers)) {
-		return
-	}
 	if !b.open() {
-		if b.allowance = min(relapseFactor*b.allowance, pendingMax); now.Sub(b.recovered) > relapseWithin {
-			b.allowance = quickProbes
+		manyFailed := b.streak >= cmp.Or(b.threshold, outageUsers)
+		opens := first && (blocked || manyFailed)
+		if !opens {
+			return
 		}
-		b.lastProbe, b.wait, b.quick = now, time.Second, b.allowance
+		b.startProbing(now)
 	}
-	if b.state = StateOutage; blocked {
-		b.state, b.quick = StateBlocked, min(b.quick, 1)
+	b.state = StateOutage
+	if blocked {
+		b.state = StateBlocked
+		b.quick = min(b.quick, 1)
 	}
+}
+
+// startProbing sets the pace of a new outage's probes.
+func (b *breaker) startProbing(now time.Time) {
+	relapse := now.Sub(b.recovered) <= relapseWithin
+	if relapse {
+		b.allowance = min(relapseFactor*b.allowance, pendingMax)
+	} else {
+		b.allowance = quickProbes
+	}
+	b.quick = b.allowance
+	b.lastProbe = now
+	b.wait = time.Second
 }
 
 // nextProbe returns when a probe may start.

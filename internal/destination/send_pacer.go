@@ -22,12 +22,14 @@ const (
 // After a first 429 the rate starts at the number of requests accepted in the last second, and rises quickly,
 // since that may have been only the receiver's burst allowance. After a further one it stays just below the
 // limit and rises slowly.
+//
+// The mutex of its scheduler or channel guards it.
 type pacer struct {
-	limit float64 // requests per second, 0 for none
-	next  time.Time
+	limit float64   // requests per second, 0 for none
+	next  time.Time // when the rate allows the next request
 
-	learned   float64 // 0 if the receiver has not throttled
-	searching bool
+	learned   float64     // 0 if the receiver has not throttled
+	searching bool        // learned rises with each accepted request
 	throttled time.Time   // when the current or last pause began
 	until     time.Time   // when it ends
 	adjust    bool        // the rate is to be lowered when the pause ends
@@ -41,6 +43,11 @@ func (p *pacer) ready() time.Time {
 		return p.until
 	}
 	return p.next
+}
+
+// remembersRate reports whether a rate that was learned from a 429 still applies.
+func (p *pacer) remembersRate(now time.Time) bool {
+	return p.learned != 0 && now.Sub(p.until) <= rateMemory
 }
 
 // start accounts for a request, and returns a function that takes it back.
@@ -60,6 +67,7 @@ func (p *pacer) start(now time.Time) (refund func()) {
 	return func() { p.next = p.next.Add(-interval) }
 }
 
+// rate returns the requests per second that are allowed now, or 0 for any. It drops a learned rate after rateMemory.
 func (p *pacer) rate(now time.Time) float64 {
 	since := max(now.Sub(p.until), 0)
 	if since > rateMemory {
@@ -75,14 +83,17 @@ func (p *pacer) rate(now time.Time) float64 {
 	return rate
 }
 
+// lower learns the rate from the requests that were accepted before a pause.
 func (p *pacer) lower() {
 	accepted := float64(len(p.accepted))
-	if p.searching = p.learned == 0 || accepted == 0; p.searching {
+	p.searching = p.learned == 0 || accepted == 0
+	if p.searching {
 		p.learned = max(accepted, 1)
 	} else {
 		p.learned = rateMargin * min(p.learned, accepted+1)
 	}
-	p.adjust, p.accepted = false, nil
+	p.adjust = false
+	p.accepted = nil
 }
 
 // accept accounts for a request that was not throttled.
@@ -105,12 +116,15 @@ func (p *pacer) trim(now time.Time) {
 
 // throttle pauses after a 429 to a request that began at started.
 func (p *pacer) throttle(started, now time.Time, retryAfter time.Duration) {
-	if !p.adjust && started.After(p.throttled) { // the first response of a burst
-		if rate := p.rate(now); p.learned > 0 {
+	firstOfBurst := !p.adjust && started.After(p.throttled)
+	if firstOfBurst {
+		rate := p.rate(now)
+		if p.learned > 0 {
 			p.learned = rate
 		}
 		p.trim(now)
-		p.throttled, p.adjust = now, true
+		p.throttled = now
+		p.adjust = true
 		p.refusals++
 	}
 	if retryAfter == 0 {

@@ -40,12 +40,19 @@ type policy struct {
 	retriesEndpoint bool
 }
 
-// plan is a request's batch, sorted by the action for each delivery.
+// plan is a request's batch, sorted by the action for each delivery. Each is in one of send, later and settled.
 type plan struct {
 	send    []*delivery
-	items   []preset.Item
-	later   []*delivery // each with its due time
+	items   []preset.Item // one for each of send
+	bytes   int           // of all encoded items, also those that did not fit
+	later   []*delivery   // each with its due time
 	settled []outcome
+}
+
+// postpone leaves a delivery to a later request. That uses no attempt.
+func (p *plan) postpone(d *delivery, wait time.Duration) {
+	d.due = time.Now().Add(wait)
+	p.later = append(p.later, d)
 }
 
 // attempt checks and sends a batch. It returns the deliveries that have ended, and queues the others.
@@ -61,30 +68,35 @@ func (s *scheduler) attempt(ctx context.Context, r *request) []outcome {
 		s.workers.Release()
 	}
 	s.release(ctx, r.batch, p.send, &result)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range r.batch {
-		if d.busy = false; d.bodiless {
+		d.busy = false
+		if d.bodiless {
 			d.data = nil
 		}
 	}
 	for _, d := range p.later {
 		s.delay(d, d.due)
 	}
-	switch {
-	case len(p.items) == 0:
+	if len(p.items) == 0 {
 		r.refund()
-	case result.Outcome == preset.Delivered || ctx.Err() == nil || s.workers != nil:
-		p.settled = append(p.settled, s.judgePart(p.send, &result, started)...)
+		return p.settled
 	}
-	return p.settled
+	abandoned := result.Outcome != preset.Delivered && ctx.Err() != nil && s.workers == nil
+	if abandoned { // stopGrace has passed, which is no failure of the receiver; the next term repeats it
+		return p.settled
+	}
+	return append(p.settled, s.judgePart(p.send, &result, started)...)
 }
 
+// write gives a plan's items to the receiver or to a worker, and waits for the response.
 func (s *scheduler) write(ctx context.Context, p *plan) preset.Result {
 	if s.workers != nil {
 		return s.workers.Assign(ctx, p.send[0].seq, p.items[0])
 	}
-	if s.redrive { // the spacing counts from the request's end, but must also cover the request
+	if s.redrive { // the spacing counts from the request's end, but must also cover the request (rule 35d)
 		s.spacer.redriven.announce(s.spacer.name, p.send, s.limits.Spacing)
 		defer s.spacer.redriven.announce(s.spacer.name, p.send, s.limits.Spacing)
 	}
@@ -96,7 +108,7 @@ func (s *scheduler) write(ctx context.Context, p *plan) preset.Result {
 	return result
 }
 
-// conclude stores a request's outcomes, and ends it.
+// conclude stores a request's outcomes, and only then advances their lanes (rule 35b).
 func (s *scheduler) conclude(ctx context.Context, r *request, settled []outcome) {
 	if len(settled) > 0 {
 		countReached(settled)
@@ -108,53 +120,64 @@ func (s *scheduler) conclude(ctx context.Context, r *request, settled []outcome)
 
 // prepare applies the filter, and encodes the deliveries that pass it, up to the size limit.
 func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
-	size := 0
 	for i, v := range s.check(ctx, batch) {
 		d := batch[i]
 		if v.send == nil && v.skip != "" {
 			s.skip(&p, d, v)
 			continue
 		}
-		if wait := s.spacer.wait(d.record, time.Now()); wait > 0 {
+		if wait := s.spacer.wait(d.record, time.Now()); wait > 0 { // rule 35d
 			v = verdict{wait: wait}
 		}
 		if v.send != nil {
-			item, err := s.encode(d, v.send, v.to)
-			if err != nil {
-				s.unencoded(ctx, &p, d, v.send, err)
-				continue
-			}
-			item, ok := d.nextPart(item)
-			if !ok { // the entry that is sent in its place has fewer addresses
-				p.settled = append(p.settled, outcome{delivery: d, skip: SkipNoAddress})
-				continue
-			}
-			if size += item.Size(); len(p.items) == 0 || s.limits.Bytes == 0 || size <= s.limits.Bytes {
-				p.send, p.items = append(p.send, d), append(p.items, item)
-				continue
-			}
+			s.addItem(ctx, &p, d, v)
+		} else {
+			p.postpone(d, v.wait)
 		}
-		d.due = time.Now().Add(v.wait)
-		p.later = append(p.later, d)
 	}
 	return p
+}
+
+// addItem encodes a delivery that is to be sent, and adds it to the request if it fits.
+func (s *scheduler) addItem(ctx context.Context, p *plan, d *delivery, v verdict) {
+	item, err := s.encode(d, v.send, v.to)
+	if err != nil {
+		s.unencoded(ctx, p, d, v.send, err)
+		return
+	}
+	item, ok := d.nextPart(item)
+	if !ok { // the entry that is sent in its place has fewer addresses
+		p.settled = append(p.settled, outcome{delivery: d, skip: SkipNoAddress})
+		return
+	}
+	p.bytes += item.Size()
+	fits := len(p.items) == 0 || s.limits.Bytes == 0 || p.bytes <= s.limits.Bytes
+	if !fits {
+		p.postpone(d, v.wait)
+		return
+	}
+	p.send = append(p.send, d)
+	p.items = append(p.items, item)
 }
 
 // recipientWait is how long a trigger waits for a server's message that usually comes with its entry: the address and
 // consent of a user who signs up, or the event that gives an entity its owner.
 const recipientWait = 10 * time.Second
 
+// skip plans a delivery that is not to be sent. It is settled, unless its recipient may be about to become known.
 func (s *scheduler) skip(p *plan, d *delivery, v verdict) {
 	unreachable := v.skip.unreachable() || v.skip == SkipAnonymous
 	incomplete := d.MergedWith != "" || d.UserID+d.AnonymousID == ""
-	if s.filter.cfg.Mode == preset.Trigger && unreachable && incomplete && time.Since(d.stored).Abs() < recipientWait {
-		d.due = time.Now().Add(retryWaitMin)
-		p.later = append(p.later, d)
+	recent := time.Since(d.stored).Abs() < recipientWait
+	if s.filter.cfg.Mode == preset.Trigger && unreachable && incomplete && recent {
+		p.postpone(d, retryWaitMin)
 		return
 	}
 	p.settled = append(p.settled, s.skipped(d, v))
 }
 
+// check returns the verdict on each delivery of a batch. Those that need a read are examined concurrently, and wait if
+// it fails.
 func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
 	verdicts := make([]verdict, len(batch))
 	reads := make(chan int, len(batch))
@@ -175,11 +198,12 @@ func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
 	for range min(len(reads), readersMax) {
 		readers.Go(func() {
 			for i := range reads {
-				var err error
-				if verdicts[i], err = s.examine(ctx, batch[i]); err != nil {
+				v, err := s.examine(ctx, batch[i])
+				if err != nil {
 					s.warn(batch[i], err)
-					verdicts[i] = verdict{wait: retryWaitMin}
+					v = verdict{wait: retryWaitMin}
 				}
+				verdicts[i] = v
 			}
 		})
 	}
@@ -211,7 +235,9 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 // encode uses the delivery's own ID even if a later entry is sent in its place,
 // so that the receiver can deduplicate the two.
 func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
-	if s.workers != nil && send == d.identity() && to == nil && send.Key != "" { // it is readable, and sent as stored
+	asStored := send == d.identity() && to == nil
+	readable := send.Key != ""
+	if s.workers != nil && asStored && readable {
 		return preset.Item{Body: membership.Complete(send.data), Header: d.trace}, nil
 	}
 	t, err := d.identity().transition()
@@ -244,14 +270,14 @@ func (s *scheduler) unencoded(ctx context.Context, p *plan, d *delivery, send *r
 		switch {
 		case failed != nil:
 			s.warn(d, failed)
-			d.due = time.Now().Add(retryWaitMin)
-			p.later = append(p.later, d)
+			p.postpone(d, retryWaitMin)
 			return
 		case name == "" || d.initial:
 			s.skip(p, d, verdict{skip: SkipNoAddress})
 			return
 		}
-		err = fmt.Errorf("the address reads data.%s, which version %d of %s does not carry: correct the map, then redrive",
+		err = fmt.Errorf(
+			"the address reads data.%s, which version %d of %s does not carry: correct the map, then redrive",
 			name, cmp.Or(send.entry, send).Version, send.Audience)
 	}
 	s.warn(d, err)
@@ -287,6 +313,12 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 		s.breaker.close()
 		return []outcome{{delivery: batch[0], skip: SkipUnregistered}}
 	}
+	return s.judgeFailure(batch, result, now)
+}
+
+// judgeFailure handles a request that has failed. A batch is halved until the failing deliveries are alone (rule 35a),
+// and only those use attempts. The caller holds s.mu.
+func (s *scheduler) judgeFailure(batch []*delivery, result *preset.Result, now time.Time) []outcome {
 	s.tally.fail(result)
 	s.warn(batch[0], result.Err)
 	if s.policy.pauses && s.refused != nil && isRefusal(result.Err) {
@@ -301,12 +333,7 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 	case s.policy.pauses && permanent:
 		s.breaker.close()
 	case s.policy.pauses:
-		d := batch[0]
-		if d.failures == 0 {
-			d.successesBefore = s.breaker.successes
-		}
-		blocked := result.Outcome == preset.Blocked
-		s.breaker.fail(now, d.failures == 0 || blocked && d.successesBefore == s.breaker.successes, blocked)
+		s.suspectOutage(batch[0], result, now)
 	}
 	if half := len(batch) / 2; half > 0 {
 		s.halves = append(s.halves, batch[:half], batch[half:])
@@ -315,7 +342,18 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 	return s.retry(batch[0], result, permanent, now)
 }
 
-// retry queues a failed delivery again, or returns its dead letter.
+// suspectOutage tells the breaker of a failure that may be the receiver's. The caller holds s.mu.
+func (s *scheduler) suspectOutage(d *delivery, result *preset.Result, now time.Time) {
+	first := d.failures == 0
+	if first {
+		d.successesBefore = s.breaker.successes
+	}
+	blocked := result.Outcome == preset.Blocked
+	blockedWithoutSuccess := blocked && d.successesBefore == s.breaker.successes
+	s.breaker.fail(now, first || blockedWithoutSuccess, blocked)
+}
+
+// retry queues a failed delivery again, or returns its dead letter. The caller holds s.mu.
 func (s *scheduler) retry(d *delivery, result *preset.Result, permanent bool, now time.Time) []outcome {
 	d.failures++
 	overran := errors.Is(result.Err, workers.ErrOverdue)
@@ -326,7 +364,8 @@ func (s *scheduler) retry(d *delivery, result *preset.Result, permanent bool, no
 	if permanent || d.attempts >= s.policy.attempts {
 		return []outcome{{delivery: d, failure: describe(result.Err), err: result.Err}}
 	}
-	s.delay(d, now.Add(max(backoff(retryWaitMin, retryWaitMax, d.attempts), result.RetryAfter)))
+	wait := max(backoff(retryWaitMin, retryWaitMax, d.attempts), result.RetryAfter)
+	s.delay(d, now.Add(wait))
 	return nil
 }
 
@@ -347,13 +386,14 @@ func (s *scheduler) permanent(d *delivery, result *preset.Result) bool {
 // aboutContent reports whether a rejection blames the payload, rather than the endpoint.
 func aboutContent(status int) bool {
 	switch status {
-	case 0, http.StatusBadRequest, http.StatusConflict, http.StatusGone, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong,
-		http.StatusUnprocessableEntity, http.StatusRequestHeaderFieldsTooLarge:
+	case 0, http.StatusBadRequest, http.StatusConflict, http.StatusGone, http.StatusRequestEntityTooLarge,
+		http.StatusRequestURITooLong, http.StatusUnprocessableEntity, http.StatusRequestHeaderFieldsTooLarge:
 		return true
 	}
 	return false
 }
 
+// delivered returns the outcomes of an accepted batch, in which single items may have failed. The caller holds s.mu.
 func (s *scheduler) delivered(batch []*delivery, result *preset.Result) []outcome {
 	s.breaker.successes++
 	s.breaker.close()
@@ -361,18 +401,22 @@ func (s *scheduler) delivered(batch []*delivery, result *preset.Result) []outcom
 	for i, d := range batch {
 		settled[i].delivery = d
 		if err := result.Failed[i]; err != nil {
-			settled[i].failure, settled[i].err = describe(err), err
+			settled[i].failure = describe(err)
+			settled[i].err = err
 			s.warn(d, err)
 		}
 	}
 	return settled
 }
 
+// throttled pauses the destination after a 429, and queues the batch again. The caller holds s.mu.
 func (s *scheduler) throttled(batch []*delivery, result *preset.Result, started, now time.Time) {
 	s.tally.throttle()
 	s.pacer.throttle(started, now, result.RetryAfter)
 	for _, d := range batch {
-		if d.throttles++; d.throttles > throttlesMax && len(batch) == 1 && len(s.lanes) > 1 {
+		d.throttles++
+		delaysOthers := len(batch) == 1 && len(s.lanes) > 1
+		if d.throttles > throttlesMax && delaysOthers {
 			s.delay(d, now.Add(backoff(retryWaitMin, retryWaitMax, d.throttles)))
 		} else {
 			s.requeue(d)
@@ -381,7 +425,7 @@ func (s *scheduler) throttled(batch []*delivery, result *preset.Result, started,
 }
 
 // addressThrottled handles a 429 that may concern one user. It is that user's failure, until
-// several get it in a row. Even then only a further user pauses the destination.
+// several get it in a row. Even then only a further user pauses the destination. The caller holds s.mu.
 func (s *scheduler) addressThrottled(d *delivery, result *preset.Result, started, now time.Time) []outcome {
 	further := !s.limited[d.Key]
 	s.limited[d.Key] = true

@@ -31,7 +31,7 @@ const (
 
 // scheduler decides which deliveries are sent when. Each user has a lane of
 // deliveries in stream order. Only a lane's first delivery is in a queue or in a
-// request, which gives order per user and one transition per user in a batch.
+// request, which gives order per user and one transition per user in a batch (rule 35a).
 type scheduler struct {
 	sender preset.Sender
 	limits preset.Limits
@@ -49,32 +49,38 @@ type scheduler struct {
 	groupState
 
 	concurrency int
-	wake        chan struct{}
+	wake        chan struct{} // has a value while run should call next again
 	logFailure  rate.Sometimes
 
-	mu       sync.Mutex
-	lanes    map[usher.UserKey][]*delivery
-	untried  []*delivery   // ready, and never failed alone
-	retries  []*delivery   // ready again
-	halves   [][]*delivery // of failed batches
-	waiting  byDue
+	mu    sync.Mutex                    // guards the fields below; it is taken before the channel's
+	lanes map[usher.UserKey][]*delivery // none is empty
+
+	// A delivery is in at most one of these queues, and in none during its request.
+	untried []*delivery   // ready, and never failed alone
+	retries []*delivery   // ready again
+	halves  [][]*delivery // of failed batches
+	waiting byDue         // not ready; also those that have left their lanes after a gap (rule 38b)
+
 	gapRoom  gapRoom
-	requests int
+	requests int // from next until finish
 	retrying int // of the requests
-	turn     int
+	turn     int // batches of untried deliveries since the last retry
+
+	// Each of these can keep a request from starting.
+	lease    time.Time // none starts after it (rule 34c)
+	disabled bool      // the receiver has responded 410
 	pacer    pacer
 	channel  *channelRate // nil without one
 	breaker  breaker
-	limited  map[usher.UserKey]bool // users who got a PerAddress 429 since the last other response
-	disabled bool
-	lease    time.Time // no request starts after it
+
+	limited map[usher.UserKey]bool // users who got a PerAddress 429 since the last other response
 }
 
 // request is a batch that is being checked and sent.
 type request struct {
 	batch   []*delivery
-	retry   bool
-	refunds []func() // called if nothing is sent
+	retry   bool     // it counts in the scheduler's retrying
+	refunds []func() // called under the scheduler's mutex if nothing is sent
 }
 
 func (r *request) refund() {
@@ -86,13 +92,24 @@ func (r *request) refund() {
 func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, []outcome)) *scheduler {
 	limits := e.cfg.Sender.Limits()
 	s := &scheduler{
-		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log, channel: e.cfg.rate,
+		sender:      e.cfg.Sender,
+		limits:      limits,
+		filter:      e.filter,
+		names:       e.names,
+		policy:      p,
+		settle:      settle,
+		tally:       t,
+		log:         e.log,
+		channel:     e.cfg.rate,
 		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
-		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
-		lanes: make(map[usher.UserKey][]*delivery), limited: make(map[usher.UserKey]bool),
+		wake:        make(chan struct{}, 1),
+		logFailure:  rate.Sometimes{Interval: time.Second},
+		lanes:       make(map[usher.UserKey][]*delivery),
+		limited:     make(map[usher.UserKey]bool),
 	}
 	s.spacer = newSpacer(limits.Spacing)
-	s.spacer.redriven, s.spacer.name = e.cfg.redriven, e.cfg.Destination.Name
+	s.spacer.redriven = e.cfg.redriven
+	s.spacer.name = e.cfg.Destination.Name
 	if workers, ok := e.cfg.Sender.(pool); ok {
 		s.useWorkers(workers, e.jobs)
 	}
@@ -109,6 +126,7 @@ func (s *scheduler) add(deliveries ...*delivery) {
 	s.signal()
 }
 
+// enqueue appends a delivery to its lane, and queues it only if it is the first (rule 35a). The caller holds s.mu.
 func (s *scheduler) enqueue(d *delivery) {
 	s.lanes[d.Key] = append(s.lanes[d.Key], d)
 	if len(s.lanes[d.Key]) == 1 {
@@ -116,10 +134,11 @@ func (s *scheduler) enqueue(d *delivery) {
 	}
 }
 
-// advance removes a lane's first delivery, and queues the next.
+// advance removes a lane's first delivery, and queues the next. The caller holds s.mu.
 func (s *scheduler) advance(key usher.UserKey) {
 	lane := s.lanes[key]
-	if shift(&lane); len(lane) == 0 {
+	shift(&lane)
+	if len(lane) == 0 {
 		delete(s.lanes, key)
 		return
 	}
@@ -168,7 +187,7 @@ func (s *scheduler) signal() { notify(s.wake) }
 func (s *scheduler) rested(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.requests == 0 && !s.pacer.ready().After(now) && (s.pacer.learned == 0 || now.Sub(s.pacer.until) > rateMemory)
+	return s.requests == 0 && !s.pacer.ready().After(now) && !s.pacer.remembersRate(now)
 }
 
 func (s *scheduler) state() State {
@@ -206,7 +225,8 @@ func (s *scheduler) run(ctx context.Context) {
 			requests.Go(perform)
 			continue
 		}
-		if timer.Stop(); !at.IsZero() {
+		timer.Stop()
+		if !at.IsZero() {
 			timer.Reset(time.Until(at))
 		}
 		select {
@@ -216,7 +236,7 @@ func (s *scheduler) run(ctx context.Context) {
 		}
 	}
 	s.working.Wait()
-	grace := time.AfterFunc(stopGrace, cancel)
+	grace := time.AfterFunc(stopGrace, cancel) // rules 34c and 34d
 	defer grace.Stop()
 	requests.Wait()
 }
@@ -230,7 +250,11 @@ func (s *scheduler) nextRequest(term, work context.Context) (perform func(), at 
 	if r == nil {
 		return nil, at
 	}
-	return func() { s.conclude(work, r, s.attempt(work, r)) }, time.Time{}
+	perform = func() {
+		settled := s.attempt(work, r)
+		s.conclude(work, r, settled)
+	}
+	return perform, time.Time{}
 }
 
 // next returns a request to start, or else when to ask again. The zero time
@@ -238,7 +262,8 @@ func (s *scheduler) nextRequest(term, work context.Context) (perform func(), at 
 func (s *scheduler) next(now time.Time) (*request, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.disabled || now.After(s.lease) || s.requests >= s.concurrency {
+	leaseEnded := now.After(s.lease) // rule 34c
+	if leaseEnded || s.disabled || s.requests >= s.concurrency {
 		return nil, time.Time{}
 	}
 	if at := s.pacer.ready(); at.After(now) {
@@ -251,28 +276,36 @@ func (s *scheduler) next(now time.Time) (*request, time.Time) {
 			return nil, now.Add(min(at.Sub(now), recheckAfter)) // another destination's refund sends no signal
 		}
 	}
-	for len(s.waiting) > 0 && !s.waiting[0].due.After(now) {
-		s.requeue(heap.Pop(&s.waiting).(*delivery))
-	}
+	s.requeueDue(now)
 	pick := s.pick
 	if s.breaker.open() {
 		pick = s.pickProbe
 	}
 	r, at := pick(now)
 	if r == nil {
-		if len(s.waiting) > 0 && (at.IsZero() || s.waiting[0].due.Before(at)) {
-			at = s.waiting[0].due
-		}
-		return nil, at
+		return nil, s.waiting.earliest(at)
 	}
+	s.occupy(r, now)
+	return r, time.Time{}
+}
+
+// requeueDue makes the deliveries ready whose wait has ended. The caller holds s.mu.
+func (s *scheduler) requeueDue(now time.Time) {
+	for len(s.waiting) > 0 && !s.waiting[0].due.After(now) {
+		s.requeue(heap.Pop(&s.waiting).(*delivery))
+	}
+}
+
+// occupy gives a request its slot, which finish frees. The caller holds s.mu, and the channel's mutex.
+func (s *scheduler) occupy(r *request, now time.Time) {
 	s.charge(r, len(r.batch), now)
 	for _, d := range r.batch {
 		d.busy = true
 	}
-	if s.requests++; r.retry {
+	s.requests++
+	if r.retry {
 		s.retrying++
 	}
-	return r, time.Time{}
 }
 
 // charge counts a request with so many items against the rates. The caller holds s.mu, and the channel's mutex.
@@ -301,15 +334,19 @@ func (s *scheduler) recharge(r *request, items int, now time.Time) {
 	s.signal()
 }
 
+// pick takes the next request from the queues: half of a failed batch, untried deliveries, or a retry. Without one it
+// returns when a batch will be due. The caller holds s.mu.
 func (s *scheduler) pick(now time.Time) (*request, time.Time) {
 	if len(s.halves) > 0 {
 		return &request{batch: shift(&s.halves)}, time.Time{}
 	}
 	canRetry := len(s.retries) > 0 && s.retrying < max(s.concurrency/2, 1)
+	retryFirst := canRetry && s.turn >= retryShare
 	var at time.Time
-	if !canRetry || s.turn < retryShare {
+	if !retryFirst {
 		var batch []*delivery
-		if batch, at = s.fill(now); len(batch) > 0 {
+		batch, at = s.fill(now)
+		if len(batch) > 0 {
 			s.turn++
 			return &request{batch: batch}, time.Time{}
 		}
@@ -321,37 +358,50 @@ func (s *scheduler) pick(now time.Time) (*request, time.Time) {
 	return &request{batch: []*delivery{shift(&s.retries)}, retry: true}, time.Time{}
 }
 
-// fill returns a batch of untried deliveries, or when one will be due.
+// fill returns a batch of untried deliveries, or when one will be due. The caller holds s.mu.
 func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
-	if n := len(s.untried); n > 0 && n < s.limits.Items {
-		if at = s.untried[0].arrived.Add(batchWait); at.After(now) {
-			return nil, at
+	partial := len(s.untried) > 0 && len(s.untried) < s.limits.Items
+	if partial {
+		if due := s.untried[0].arrived.Add(batchWait); due.After(now) {
+			return nil, due
 		}
 	}
-	for size := 0; len(s.untried) > 0 && len(batch) < s.limits.Items && size < batchBytesMax; {
-		if d := shift(&s.untried); s.followsMerge(d) || s.holdsForGap(d, now) {
-			s.delay(d, now.Add(max(5*time.Millisecond, s.spacer.wait(d.record, now))))
-		} else {
-			batch, size = append(batch, d), size+d.size
+	size := 0
+	for len(s.untried) > 0 && len(batch) < s.limits.Items && size < batchBytesMax {
+		d := shift(&s.untried)
+		if s.followsMerge(d) || s.holdsForGap(d, now) {
+			wait := max(5*time.Millisecond, s.spacer.wait(d.record, now))
+			s.delay(d, now.Add(wait))
+			continue
 		}
+		batch = append(batch, d)
+		size += d.size
 	}
 	return batch, time.Time{}
 }
 
 // followsMerge reports whether a user's entry must wait for the anonymous ID's
-// exit, so that the receiver's last request says "member".
+// exit, so that the receiver's last request says "member" (rule 35c). The caller holds s.mu.
 func (s *scheduler) followsMerge(d *delivery) bool {
 	if !d.isMerge(usher.Entered) || s.filter.cfg.Mode == preset.Trigger {
 		return false
 	}
-	other := s.lanes[d.MergedWith]
-	return len(other) > 0 && (other[0].busy || other[0].seq < d.seq && other[0].failures == 0)
+	lane := s.lanes[d.MergedWith]
+	if len(lane) == 0 {
+		return false
+	}
+	other := lane[0]
+	if other.busy {
+		return true
+	}
+	return other.seq < d.seq && other.failures == 0
 }
 
-// pickProbe prefers the newest untried user, who is the least likely to be one
-// of a run of failing users.
+// pickProbe replaces pick during an outage. It prefers the newest untried user, who is the least likely to be one of a
+// run of failing users. The caller holds s.mu.
 func (s *scheduler) pickProbe(now time.Time) (*request, time.Time) {
-	s.untried, s.halves = append(s.untried, slices.Concat(s.halves...)...), nil
+	s.untried = append(s.untried, slices.Concat(s.halves...)...)
+	s.halves = nil
 	untried := len(s.untried) > 0
 	if !untried && len(s.retries) == 0 {
 		return nil, time.Time{}
@@ -383,6 +433,7 @@ func (s *scheduler) nextUntried() int {
 	return len(s.untried) - 1
 }
 
+// requeue makes a delivery ready again. The caller holds s.mu.
 func (s *scheduler) requeue(d *delivery) {
 	switch {
 	case d.gap.aside:
@@ -394,6 +445,7 @@ func (s *scheduler) requeue(d *delivery) {
 	}
 }
 
+// delay has a delivery wait until due, or for as long as a gap holds it. The caller holds s.mu.
 func (s *scheduler) delay(d *delivery, due time.Time) {
 	d.due = due
 	s.setAside(d)
@@ -407,7 +459,8 @@ func (s *scheduler) finish(r *request, settled []outcome) {
 	for _, o := range settled {
 		s.advance(o.Key)
 	}
-	if s.requests--; r.retry {
+	s.requests--
+	if r.retry {
 		s.retrying--
 	}
 	s.signal()
@@ -417,12 +470,24 @@ func (s *scheduler) finish(r *request, settled []outcome) {
 func shift[T any](queue *[]T) T {
 	var zero T
 	first := (*queue)[0]
-	(*queue)[0], *queue = zero, (*queue)[1:]
+	(*queue)[0] = zero
+	*queue = (*queue)[1:]
 	return first
 }
 
 // byDue is a heap of deliveries, earliest first, and then in stream order.
 type byDue []*delivery
+
+// earliest returns the earlier of at and the first due time. The zero time means never.
+func (h *byDue) earliest(at time.Time) time.Time {
+	if len(*h) == 0 {
+		return at
+	}
+	if due := (*h)[0].due; at.IsZero() || due.Before(at) {
+		return due
+	}
+	return at
+}
 
 func (h *byDue) Len() int      { return len(*h) }
 func (h *byDue) Swap(i, j int) { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }

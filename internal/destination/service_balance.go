@@ -72,7 +72,7 @@ func (s *subscription) addTo(w *workload, now time.Time) {
 		return
 	}
 	w.active++
-	if t.scheduler == nil || t.leaving || now.Sub(t.began) < steadyAfter {
+	if t.recovering() || t.leaving || now.Sub(t.began) < steadyAfter {
 		return
 	}
 	w.Steady++
@@ -81,12 +81,12 @@ func (s *subscription) addTo(w *workload, now time.Time) {
 	}
 }
 
-// movable reports whether a successor would forget no failed attempt, learned rate or long wait.
+// movable reports whether a successor would forget no failed attempt, learned rate or long wait (rule 34e).
 func (s *scheduler) movable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	failing := s.disabled || s.breaker.open() || len(s.waiting)+len(s.retries)+len(s.halves)+s.retrying > 0
-	throttled := s.pacer.learned != 0 && now.Sub(s.pacer.until) <= rateMemory
+	throttled := s.pacer.remembersRate(now)
 	return !failing && !throttled && s.pacer.ready().Before(now.Add(pollEvery))
 }
 
@@ -136,7 +136,7 @@ func (s *Service) makeOffer(ctx context.Context) {
 func (s *subscription) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t := s.term; t != nil && t.scheduler != nil {
+	if t := s.term; t.active() {
 		t.leaving = true
 		t.scheduler.extend(time.Time{})
 		notify(s.pollNow)

@@ -27,21 +27,24 @@ const (
 	sweepMax = 1000
 )
 
-// runner keeps one goroutine for each stored destination of a node.
+// runner keeps one supervisor for each stored destination of a node. Only the goroutine of Run changes it.
 type runner struct {
 	*Service
-	workers map[string]*worker
-	running sync.WaitGroup
-	swept   uint64 // the last dead letter that sweep has read
+	supervisors map[string]*supervisor // by the destination's name
+	running     sync.WaitGroup
+	swept       uint64 // the last dead letter that sweep has read
 
+	// These are as of the last poll.
+	switches   uint64 // the latest revision of any switch
 	lastPeers  []string
 	reconnects uint64
 }
 
-type worker struct {
+// supervisor is the goroutine that runs the engine of one version of a destination.
+type supervisor struct {
 	version string
 	stop    context.CancelFunc
-	done    chan struct{}
+	done    chan struct{} // closed when it has ended, which is after all its predecessors
 }
 
 // Run runs the stored destinations until ctx ends. Every node does so, and for
@@ -58,7 +61,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.log.Error("this node cannot hand over its workers' jobs", "err", err)
 	}
 	defer s.jobs.background.Wait()
-	r := &runner{Service: s, workers: make(map[string]*worker)}
+	r := &runner{Service: s, supervisors: make(map[string]*supervisor)}
 	defer r.running.Wait()
 	defer s.FinishWork(context.WithoutCancel(ctx))
 	changed := make(chan struct{}, 1)
@@ -69,11 +72,17 @@ func (s *Service) Run(ctx context.Context) {
 	r.running.Go(func() { s.shareRates(ctx) })
 	r.running.Go(func() { s.balance(ctx) })
 	r.running.Go(func() { s.watchAdvisories(ctx) })
-	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
+	r.watch(ctx, changed)
+}
+
+// watch reconciles after each change of a document or a switch, until ctx ends.
+func (r *runner) watch(ctx context.Context, changed <-chan struct{}) {
+	poll := time.NewTicker(switchPollEvery)
 	defer poll.Stop()
+	sweep := time.NewTicker(sweepEvery)
 	defer sweep.Stop()
-	var switched uint64
-	for stale := false; ; {
+	stale := false
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -84,72 +93,94 @@ func (s *Service) Run(ctx context.Context) {
 		case <-poll.C:
 		}
 		r.noticeChanges()
-		if len(r.workers) > 0 {
-			if latest, err := s.conn.Records(pause.Records).Latest(ctx); err == nil && latest != switched {
-				switched, stale = latest, true
-			}
+		if r.noticeSwitches(ctx) {
+			stale = true
 		}
-		stale = stale && r.reconcile(ctx) != nil // a failed read is retried at the next poll
+		if stale {
+			err := r.reconcile(ctx)
+			stale = err != nil // a failed read is retried at the next poll
+		}
 	}
+}
+
+// noticeSwitches reports whether a pause, a resume or a skip has been stored since it last did so.
+func (r *runner) noticeSwitches(ctx context.Context) bool {
+	if len(r.supervisors) == 0 {
+		return false
+	}
+	latest, err := r.conn.Records(pause.Records).Latest(ctx)
+	if err != nil || latest == r.switches {
+		return false
+	}
+	r.switches = latest
+	return true
 }
 
 // noticeChanges wakes the idle destinations after a reconnection, or when nodes join or leave.
 func (r *runner) noticeChanges() {
-	peers, reconnects := r.peers(), r.conn.NATS().Stats().Reconnects
+	peers := r.peers()
+	reconnects := r.conn.NATS().Stats().Reconnects
 	if reconnects != r.reconnects || !slices.Equal(peers, r.lastPeers) {
 		r.lastPeers, r.reconnects = peers, reconnects
 		r.host.wake()
 	}
 }
 
-// reconcile restarts the workers of the destinations that have changed.
+// reconcile gives each stored destination a supervisor of its current version, and stops those of deleted ones.
 func (r *runner) reconcile(ctx context.Context) error {
 	all, err := r.all(ctx)
 	if err != nil {
 		return err
 	}
-	before := r.workers
-	r.workers = make(map[string]*worker, len(all))
+	unmatched := r.supervisors
+	r.supervisors = make(map[string]*supervisor, len(all))
 	for _, d := range all {
-		name, version := d.Destination.Name, d.durable()+" "+d.Revision
-		old := before[name]
-		if delete(before, name); old != nil && old.version == version {
-			r.workers[name] = old
-			continue
-		}
-		r.limitJobs(d)
-		working, stop := context.WithCancel(ctx)
-		w := &worker{version: version, stop: stop, done: make(chan struct{})}
-		r.workers[name] = w
-		r.running.Go(func() {
-			defer close(w.done)
-			if old != nil {
-				// Neither erasures nor added audiences wait for the old worker.
-				if d.invalid == nil && (d.Destination.RemoveErased || d.reach != nil) {
-					_, _, _ = r.prepare(working, d) // keep repeats it
-				}
-				old.stop()
-				<-old.done
-			}
-			r.supervise(working, d)
-		})
+		name := d.Destination.Name
+		r.supervisors[name] = r.supervisorFor(ctx, d, unmatched[name])
+		delete(unmatched, name)
 	}
-	for _, deleted := range before {
+	for _, deleted := range unmatched {
 		deleted.stop()
 	}
 	owners := byGeneration(all)
 	for generation := range r.jobs.all() {
 		if owners[generation] == nil {
-			r.jobs.remove(generation)
+			r.jobs.remove(generation) // rule 40d
 		}
 	}
-	if len(before) > 0 {
+	if len(unmatched) > 0 {
 		r.sweep(ctx)
 	}
 	return nil
 }
 
-// limitJobs limits the running jobs of a destination that hands out no more, and lifts the limit once it does again.
+// supervisorFor returns old if that runs d's version, and otherwise starts its replacement. old may be nil.
+func (r *runner) supervisorFor(ctx context.Context, d *stored, old *supervisor) *supervisor {
+	version := d.durable() + " " + d.Revision
+	if old != nil && old.version == version {
+		return old
+	}
+	r.limitJobs(d)
+	ctx, stop := context.WithCancel(ctx)
+	next := &supervisor{version: version, stop: stop, done: make(chan struct{})}
+	r.running.Go(func() {
+		defer close(next.done)
+		if old != nil {
+			// Neither erasures nor added audiences wait for the old engine.
+			mayAddSubjects := d.Destination.RemoveErased || d.reach != nil
+			if d.invalid == nil && mayAddSubjects {
+				_, _, _ = r.prepare(ctx, d) // runOnce repeats it
+			}
+			old.stop()
+			<-old.done // rule 40a
+		}
+		r.supervise(ctx, d)
+	})
+	return next
+}
+
+// limitJobs limits the running jobs of a destination that hands out no more, and lifts the limit once it does again
+// (rule 40d).
 func (r *runner) limitJobs(d *stored) {
 	switch g := r.jobs.all()[d.generation()]; {
 	case g == nil:
@@ -170,7 +201,8 @@ func (s *Service) supervise(ctx context.Context, d *stored) {
 		defer context.AfterFunc(s.jobs.open, stop)()
 	}
 	var logged string
-	for n, refused := 1, false; ctx.Err() == nil; n++ {
+	refused := false
+	for n := 1; ctx.Err() == nil; n++ {
 		err := s.runOnce(ctx, d, refused)
 		if err == nil || ctx.Err() != nil {
 			return
@@ -182,7 +214,8 @@ func (s *Service) supervise(ctx context.Context, d *stored) {
 			s.log.Info("released a destination to a node with fewer", "destination", d.Destination.Name)
 			continue
 		}
-		if refused = refused || isRefusal(err); err.Error() != logged {
+		refused = refused || isRefusal(err)
+		if err.Error() != logged {
 			logged = err.Error()
 			s.log.Error("a destination cannot run on this node; retrying", "destination", d.Destination.Name, "err", err)
 		}
@@ -190,27 +223,21 @@ func (s *Service) supervise(ctx context.Context, d *stored) {
 	}
 }
 
-// runOnce checks the receiver's address first if this node has been refused before.
+// runOnce runs one engine until it ends. If it cannot start one, it stores the reason for the destination's status.
 func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	if d.invalid != nil {
 		return d.invalid
 	}
 	// The consumer comes first, so that transitions are kept and counted while the
-	// destination is paused or lacks a secret.
+	// destination is paused or lacks a secret (rule 40a).
 	bare, consumer, err := s.prepare(ctx, d)
 	if err != nil || d.paused() {
 		return err
 	}
-	if refused {
-		err = s.permitted(ctx, &d.Destination)
-	}
-	var e *Engine
-	if err == nil {
-		e, err = s.engine(d)
-	}
+	e, err := s.checkedEngine(ctx, d, refused)
 	if err == nil {
 		defer e.Close()
-		e.filter.paused = s.newSwitchCheck(d).holds
+		e.filter.paused = s.newSwitchCheck(d).holds // rule 40b
 		return e.Run(ctx)
 	}
 	if info := consumer.CachedInfo(); info.NumWaiting == 0 && pinOf(info) == "" { // no other node runs it either
@@ -219,6 +246,16 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 		bare.update(ctx, info, settings{ackWait: ackWait, report: r.encode()})
 	}
 	return err
+}
+
+// checkedEngine returns an engine. It checks the receiver's address first if this node has been refused before.
+func (s *Service) checkedEngine(ctx context.Context, d *stored, refused bool) (*Engine, error) {
+	if refused {
+		if err := s.permitted(ctx, &d.Destination); err != nil {
+			return nil, err
+		}
+	}
+	return s.engine(d)
 }
 
 // prepare returns a destination's consumer, which it creates if necessary, and an engine
@@ -237,19 +274,13 @@ func (s *Service) prepare(ctx context.Context, d *stored) (*Engine, jetstream.Co
 	if !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return bare, consumer, err
 	}
-	if !d.updated.Equal(d.Created) {
-		stream, err := bare.js.Stream(call, subject.StreamTransitions)
+	if edited := !d.updated.Equal(d.Created); edited {
+		replaces, err := bare.hasOtherConsumer(call)
 		if err != nil {
 			return nil, nil, err
 		}
-		names, generation := stream.ConsumerNames(call), d.generation()
-		for name := range names.Name() {
-			if generationOf(name) == generation && name != bare.durable {
-				bare.cfg.Since = d.updated // its audience has changed
-			}
-		}
-		if err := names.Err(); err != nil {
-			return nil, nil, err
+		if replaces {
+			bare.cfg.Since = d.updated
 		}
 	}
 	consumer, created, err := bare.consumer(ctx)
@@ -257,6 +288,22 @@ func (s *Service) prepare(ctx context.Context, d *stored) (*Engine, jetstream.Co
 		bare.log.Info("destination created", "notice", Notice(&d.Destination))
 	}
 	return bare, consumer, err
+}
+
+// hasOtherConsumer reports whether a stored destination still has the consumer of an audience that it read before.
+func (e *Engine) hasOtherConsumer(ctx context.Context) (found bool, err error) {
+	stream, err := e.js.Stream(ctx, subject.StreamTransitions)
+	if err != nil {
+		return false, err
+	}
+	generation := e.cfg.generation()
+	names := stream.ConsumerNames(ctx)
+	for name := range names.Name() {
+		if generationOf(name) == generation && name != e.durable {
+			found = true
+		}
+	}
+	return found, names.Err()
 }
 
 // generationOf returns the part of a stored destination's consumer name that all of its
@@ -285,7 +332,8 @@ func (r *runner) sweep(ctx context.Context) {
 			err = errors.Join(r.sweepConsumers(ctx, in, parked), r.sweepDeadLetters(ctx, parked))
 		}
 	}
-	if err = errors.Join(err, r.sweepOutcomes(ctx), sweepRemovals(ctx, r.js)); err != nil {
+	err = errors.Join(err, r.sweepOutcomes(ctx), sweepRemovals(ctx, r.js))
+	if err != nil {
 		r.log.Debug("destinations were not swept", "err", err)
 	}
 }
@@ -311,7 +359,8 @@ func (r *runner) sweepConsumers(ctx context.Context, in *inspector, parked jetst
 			}
 		}
 		for _, stream := range []string{subject.StreamParked, subject.StreamTransitions} {
-			if err := in.js.DeleteConsumer(ctx, stream, name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+			err := in.js.DeleteConsumer(ctx, stream, name)
+			if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 				return err
 			}
 		}

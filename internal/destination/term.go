@@ -17,72 +17,119 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
-// subscription is one process's use of a destination's consumer.
+// subscription is one process's use of a destination's consumer. It stands by, or has one term.
 //
-// A term is a period in which this process holds the pin and receives every
-// message. It begins with a recovery: messages are only collected until all that
-// the server counts as unacknowledged have arrived, including those that went to
-// an earlier holder. They are then scheduled in stream order. A node ends its term
-// when it has had nothing to do for idleAfter, except in a worker group.
+// Three kinds of goroutine share it: the puller calls receive, supervise polls the consumer, and each request calls
+// settle. Whoever needs both mutexes takes the subscription's before the scheduler's.
 type subscription struct {
 	*Engine
 	consumer jetstream.Consumer
 	began    uint64 // see beganKey
 	puller   *puller
 	abort    context.CancelCauseFunc // ends run
-	pollNow  chan struct{}
+	pollNow  chan struct{}           // has a value while a poll is wanted before its time
 	reports  *rate.Limiter
 	logGap   rate.Sometimes
 	repull   rate.Sometimes
-	running  sync.WaitGroup
+	running  sync.WaitGroup // has the scheduler of every term until it has ended
 	// closedUpTo is a sequence up to which a campaign has no open entry.
 	closedUpTo atomic.Uint64
 	strays     strays
 
-	mu       sync.Mutex
-	term     *term // nil on standby
-	stopping int   // schedulers of ended terms that still have requests in flight
-	received uint64
+	mu       sync.Mutex // guards the fields below, and those of the term
+	term     *term      // nil on standby
+	stopping int        // schedulers of ended terms that still have requests in flight
+	received uint64     // the consumer sequence of the latest message
 	gaps     *gap.Detector
 	newGaps  uint64 // not yet in a tally
-	// settled has the recently acknowledged sequences, whose redeliveries may be
-	// on their way.
+	// settled has the stream sequences that were acknowledged within settledFor, whose redeliveries may be on their way.
 	settled map[uint64]time.Time
 }
 
+// term is a period in which this process holds the pin and misses no message. The subscription's mutex guards it.
+//
+// It begins with a recovery, which only collects messages until it has all that the server counts as unacknowledged,
+// including those that went to an earlier holder. Then it is active, and sends them in stream order (rule 34b).
 type term struct {
-	pin              string
-	began            time.Time
-	held             map[uint64]*delivery // unacknowledged, by stream sequence
-	paused           bool                 // a webhook, by a restore
-	busy             time.Time            // when it last had work
-	payloads, window int                  // reserved at the host
-	crowded          bool                 // half of the window is held, and a poll has been asked for
-	leaving          bool                 // it starts no request, and ends after the last one
+	pin   string
+	began time.Time
+	held  map[uint64]*delivery // unacknowledged, by stream sequence
+	busy  time.Time            // when it last had work
 
-	// A group's recovery ends with a claim in the same poll.
+	// These are reserved at the host until the term ends.
+	payloads int // the bytes of the bodies in held
+	window   int // 0 during the recovery
+
+	crowded bool // half of the window is held, and a poll has been asked for
+
+	// While one of these is set, the lease is not renewed.
+	paused  bool // a restore has paused this webhook
+	leaving bool // it is moving to another node, and ends after its last request (rule 34e)
+
+	// A group's recovery ends with a claim in the same poll (rule 36b).
 	firstClaim time.Time
 	claim      *claim
 
-	// These are set when the recovery ends.
+	// These are nil during the recovery, and never change afterwards.
 	scheduler *scheduler
 	stop      context.CancelFunc
 }
+
+// active reports whether there is a term, and its recovery has ended.
+func (t *term) active() bool { return t != nil && t.scheduler != nil }
+
+// recovering reports whether there is a term that does not send yet.
+func (t *term) recovering() bool { return t != nil && t.scheduler == nil }
+
+func (t *term) halfFull() bool { return len(t.held) >= t.window/2 }
 
 func newSubscription(e *Engine, consumer jetstream.Consumer) *subscription {
 	info := consumer.CachedInfo()
 	began, _ := strconv.ParseUint(info.Config.Metadata[beganKey], 10, 64) // 0 if absent
 	return &subscription{
-		Engine: e, consumer: consumer, began: began, pollNow: make(chan struct{}, 1),
-		reports: rate.NewLimiter(rate.Every(reportEvery), reportBurst), logGap: rate.Sometimes{Interval: time.Second},
-		repull: rate.Sometimes{Interval: pullEvery / 2},
-		gaps:   gap.New(info.Delivered.Consumer, info.Delivered.Stream), settled: make(map[uint64]time.Time),
+		Engine:   e,
+		consumer: consumer,
+		began:    began,
+		pollNow:  make(chan struct{}, 1),
+		reports:  rate.NewLimiter(rate.Every(reportEvery), reportBurst),
+		logGap:   rate.Sometimes{Interval: time.Second},
+		repull:   rate.Sometimes{Interval: pullEvery / 2},
+		gaps:     gap.New(info.Delivered.Consumer, info.Delivered.Stream),
+		settled:  make(map[uint64]time.Time),
 	}
 }
 
+// run pulls and polls until ctx ends or the subscription is aborted. It then releases the pin, and returns the cause.
 func (s *subscription) run(ctx context.Context) error {
 	ctx, s.abort = context.WithCancelCause(ctx)
 	defer s.abort(nil)
+	s.prepareConsumer(ctx)
+	stopOutcomes := s.outcomes.start(ctx)
+	stopPulling := s.startPulling(ctx)
+
+	s.abort(s.supervise(ctx))
+
+	awaitRequests := func() {
+		s.running.Wait()
+		stopOutcomes()
+	}
+	if s.cfg.group() {
+		defer s.jobs.node.spawn(awaitRequests) // the next term learns of the running jobs (rule 36)
+	} else {
+		awaitRequests() // meanwhile the puller keeps the pin (rule 34d)
+	}
+	stopPulling()
+	recall := s.cfg.group() || isRefusal(context.Cause(ctx))
+	s.resign(context.WithoutCancel(ctx), recall)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endTerm()
+	return context.Cause(ctx)
+}
+
+// prepareConsumer makes the consumer and the stream's leader ready for the first pull.
+func (s *subscription) prepareConsumer(ctx context.Context) {
 	info := s.consumer.CachedInfo()
 	start := settings{ackWait: info.Config.AckWait}
 	if pinOf(info) == "" {
@@ -92,31 +139,21 @@ func (s *subscription) run(ctx context.Context) error {
 	if !startedWithList(info) {
 		leader.Preload(ctx, s.nc, info, s.began)
 	}
-	stopOutcomes := s.outcomes.start(ctx)
-	finish := func() {
-		s.running.Wait()
-		stopOutcomes()
-	}
-	// The pin is kept until the requests in flight have ended, so pulling outlasts ctx.
-	pull, stopPulling := context.WithCancel(context.WithoutCancel(ctx))
-	var pulling sync.WaitGroup
-	s.puller = s.newPuller()
-	pulling.Go(func() { s.abort(s.puller.run(pull)) })
-	s.abort(s.supervise(ctx))
-	if s.cfg.group() { // the next term need not wait, because it learns of the running jobs
-		defer s.jobs.node.spawn(finish)
-	} else {
-		finish()
-	}
-	stopPulling()
-	pulling.Wait()
-	s.resign(context.WithoutCancel(ctx), s.cfg.group() || isRefusal(context.Cause(ctx)))
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.endTerm()
-	return context.Cause(ctx)
 }
 
+// startPulling runs the puller, which outlasts ctx. Once stop has returned, no message is received.
+func (s *subscription) startPulling(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var pulling sync.WaitGroup
+	s.puller = s.newPuller()
+	pulling.Go(func() { s.abort(s.puller.run(ctx)) })
+	return func() {
+		cancel()
+		pulling.Wait()
+	}
+}
+
+// receive adds a message to the term, and schedules it if the term is active.
 func (s *subscription) receive(m *nats.Msg) {
 	meta, err := m.Metadata()
 	if err != nil {
@@ -129,29 +166,29 @@ func (s *subscription) receive(m *nats.Msg) {
 		d.trace = traceOf(m.Header)
 	}
 	first := meta.NumDelivered == 1
+	pin := m.Header.Get(pinHeader)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pin := m.Header.Get(pinHeader); s.term == nil || s.term.pin != pin || meta.Sequence.Consumer != s.received+1 {
+	samePin := s.term != nil && s.term.pin == pin
+	missed := meta.Sequence.Consumer != s.received+1
+	if !samePin || missed {
 		s.beginTerm(pin)
 	}
 	s.received = meta.Sequence.Consumer
-	if s.gaps.Observe(s.received, r.seq, r.predecessor, first) && r.predecessor > s.began {
-		s.newGaps++
-		s.logGap.Do(func() {
-			s.log.Warn("transitions were dropped before they were read: a user is more than 64 ahead", "audience", r.Audience, "sequence", r.seq)
-		})
-	}
+	s.countDropped(r, first)
+
 	t := s.term
 	if _, settled := s.settled[r.seq]; settled || t.held[r.seq] != nil {
-		return
+		return // a needless redelivery
 	}
 	s.hold(t, d)
-	if t.scheduler != nil {
-		d.onlyCurrent = !first // it missed the recovery, so its successors may be ahead
-		s.schedule(t, d)
+	if t.recovering() {
+		return // activate schedules it (rule 34b)
 	}
-	if t.scheduler != nil && len(t.held) > t.window {
+	d.onlyCurrent = !first // it missed the recovery, so its successors may be ahead
+	s.schedule(t, d)
+	if len(t.held) > t.window {
 		for _, dropped := range t.scheduler.dropDisplaced(d) {
 			s.drop(t, dropped.seq)
 			s.newGaps++
@@ -159,14 +196,30 @@ func (s *subscription) receive(m *nats.Msg) {
 	}
 }
 
+// countDropped notes if the stream has dropped the predecessor of the latest message unread. The caller holds s.mu.
+func (s *subscription) countDropped(r *record, firstDelivery bool) {
+	dropped := s.gaps.Observe(s.received, r.seq, r.predecessor, firstDelivery)
+	if !dropped || r.predecessor <= s.began {
+		return
+	}
+	s.newGaps++
+	s.logGap.Do(func() {
+		s.log.Warn("transitions were dropped before they were read: a user is more than 64 ahead",
+			"audience", r.Audience, "sequence", r.seq)
+	})
+}
+
 // hold adds a delivery to a term, with its body if the node has room. The caller holds s.mu.
 func (s *subscription) hold(t *term, d *delivery) {
-	if d.bodiless = !s.cfg.host.keepPayload(d.size); d.bodiless {
+	d.bodiless = !s.cfg.host.keepPayload(d.size)
+	if d.bodiless {
 		d.data = nil
 	} else {
 		t.payloads += d.size
 	}
-	if t.held[d.seq], t.busy = d, d.arrived; t.scheduler != nil && !t.crowded && len(t.held) >= t.window/2 {
+	t.held[d.seq] = d
+	t.busy = d.arrived
+	if t.active() && !t.crowded && t.halfFull() {
 		t.crowded = true
 		notify(s.pollNow)
 	}
@@ -183,12 +236,14 @@ func (s *subscription) drop(t *term, seq uint64) {
 
 // schedule passes a delivery on, or skips it. The caller holds s.mu.
 func (s *subscription) schedule(t *term, d *delivery) {
-	if s.holdStray(d) {
+	if s.holdStray(d) { // rule 40c
 		return
 	}
 	skip := s.filter.onArrival(d.record)
-	if d.seq <= s.began {
-		d.onlyCurrent, d.initial, d.began = true, true, s.began
+	if d.seq <= s.began { // of the stored history, only current entries are sent (rule 37b)
+		d.onlyCurrent = true
+		d.initial = true
+		d.began = s.began
 		if d.Type == usher.Exited {
 			skip = skipIgnored
 			s.withdrawEntry(t, d)
@@ -211,10 +266,10 @@ func (s *subscription) skip(t *term, d *delivery, reason Skip) {
 	s.outcomes.add(o)
 	s.drop(t, d.seq)
 	s.settled[d.seq] = d.arrived
-	_ = s.nc.Publish(d.reply, o.acknowledgement()) // if lost, it is redelivered and skipped again
+	_ = s.nc.Publish(d.reply, o.acknowledgement()) // if lost, it is redelivered and skipped again (rule 35b)
 }
 
-// settle records and acknowledges the outcomes of a request.
+// settle records and acknowledges the outcomes of a request. It waits for NATS to confirm that (rule 35b).
 func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
 	s.outcomes.add(outcomes...)
 	s.complete(ctx, outcomes)
@@ -229,26 +284,28 @@ func (s *subscription) complete(ctx context.Context, outcomes []outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range outcomes {
-		if s.settled[o.seq] = now; s.term != nil {
+		s.settled[o.seq] = now
+		if s.term != nil {
 			s.drop(s.term, o.seq)
 		}
 	}
 }
 
-// beginTerm drops the previous term's messages: another process may have delivered them since. The caller
-// holds s.mu.
+// beginTerm starts a recovery. It drops the previous term's messages, because another process may have delivered them
+// since (rule 34b). The caller holds s.mu.
 func (s *subscription) beginTerm(pin string) {
 	s.endTerm()
 	s.term = &term{pin: pin, began: time.Now(), held: make(map[uint64]*delivery)}
 	notify(s.pollNow)
 }
 
+// endTerm returns to standby. It does not wait for the term's requests. The caller holds s.mu.
 func (s *subscription) endTerm() {
 	t := s.term
 	if t == nil {
 		return
 	}
-	if t.scheduler != nil {
+	if t.active() {
 		s.stopping++
 		t.stop()
 	}
@@ -256,8 +313,9 @@ func (s *subscription) endTerm() {
 	s.term = nil
 }
 
-// resign stores the last counts and releases the pin, so that another process takes over at once. With
-// recall, the server also redelivers the messages that this one held.
+// resign stores the last counts and releases the pin, so that another process takes over at once (rule 34d). With
+// recall, the server also redelivers the messages that this one held. Pulls and polls have ended, so nothing replaces
+// s.term.
 func (s *subscription) resign(ctx context.Context, recall bool) {
 	if s.term == nil || !s.nc.IsConnected() {
 		return
@@ -268,7 +326,7 @@ func (s *subscription) resign(ctx context.Context, recall bool) {
 	if err != nil || pinOf(info) != s.term.pin {
 		return
 	}
-	if s.term.scheduler != nil {
+	if s.term.active() {
 		last := settings{ackWait: ackWait, report: s.report(s.term)}
 		if recall {
 			last.ackWait = recallWait
@@ -279,6 +337,6 @@ func (s *subscription) resign(ctx context.Context, recall bool) {
 }
 
 func (s *subscription) unpin(ctx context.Context) {
-	_, _ = s.nc.RequestWithContext(ctx, // if it fails, the pin times out
-		"$JS.API.CONSUMER.UNPIN."+subject.StreamTransitions+"."+s.durable, []byte(`{"group":"`+pinGroup+`"}`))
+	to := "$JS.API.CONSUMER.UNPIN." + subject.StreamTransitions + "." + s.durable
+	_, _ = s.nc.RequestWithContext(ctx, to, []byte(`{"group":"`+pinGroup+`"}`)) // if it fails, the pin times out
 }

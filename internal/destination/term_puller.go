@@ -19,10 +19,14 @@ const (
 	// pullMax and pullBytesMax bound a request, except for a single larger message.
 	pullMax      = 2000
 	pullBytesMax = 1 << 20
-	// pullEvery is how often the holder of the pin renews its request, which keeps the pin.
+	// pullEvery is how often the holder of the pin renews its request, which keeps the pin (rule 34a).
 	pullEvery = time.Second
 	// idlePullEvery is the same for a node without the pin.
 	idlePullEvery = 15 * time.Second
+
+	// The server ends a request with these statuses, among others.
+	statusExpired  = "408"
+	statusPinMoved = "423"
 )
 
 // puller keeps a pull request waiting at a consumer. The client library's iterator cannot
@@ -32,14 +36,14 @@ type puller struct {
 	subject  string
 	unpinned time.Duration // the interval without the pin
 	receive  func(*nats.Msg)
-	trouble  func() // called when a request fails in a way that a poll should examine
-	again    chan struct{}
+	trouble  func()        // called when a request fails in a way that a poll should examine
+	again    chan struct{} // has a value while a request is wanted before its time
 
-	mu       sync.Mutex
-	pin      string
-	reply    string // of the latest request
-	received bool   // since the latest request
-	large    bool   // the next message exceeds pullBytesMax
+	mu       sync.Mutex // guards the fields below
+	pin      string     // of the latest message; empty once it is known to be lost
+	reply    string     // of the latest request
+	received bool       // since the latest request
+	large    bool       // the next message exceeds pullBytesMax
 }
 
 type pullRequest struct {
@@ -52,8 +56,12 @@ type pullRequest struct {
 
 func (s *subscription) newPuller() *puller {
 	p := &puller{
-		nc: s.nc, subject: "$JS.API.CONSUMER.MSG.NEXT." + subject.StreamTransitions + "." + s.durable,
-		unpinned: pullEvery, receive: s.receive, trouble: func() { notify(s.pollNow) }, again: make(chan struct{}, 1),
+		nc:       s.nc,
+		subject:  "$JS.API.CONSUMER.MSG.NEXT." + subject.StreamTransitions + "." + s.durable,
+		unpinned: pullEvery,
+		receive:  s.receive,
+		trouble:  func() { notify(s.pollNow) },
+		again:    make(chan struct{}, 1),
 	}
 	if s.cfg.host != nil {
 		p.unpinned = idlePullEvery
@@ -63,19 +71,16 @@ func (s *subscription) newPuller() *puller {
 
 // run pulls until ctx ends or the connection is closed. No message is received afterwards.
 func (p *puller) run(ctx context.Context) error {
-	inbox, closed := p.nc.NewInbox()+".", make(chan struct{})
+	inbox := p.nc.NewInbox() + "."
 	sub, err := p.nc.Subscribe(inbox+"*", p.handle)
 	if err != nil {
 		return err
 	}
-	var handling sync.Once
-	end := func(string) { handling.Do(func() { close(closed) }) }
-	if sub.SetClosedHandler(end); !sub.IsValid() {
-		end("")
-	}
+	closed := whenClosed(sub)
 	for n := 0; ; n++ {
+		next := p.pull(inbox + strconv.Itoa(n))
 		select {
-		case <-time.After(p.pull(inbox + strconv.Itoa(n))):
+		case <-time.After(next):
 		case <-p.again:
 		case <-closed:
 			return nats.ErrConnectionClosed
@@ -87,6 +92,17 @@ func (p *puller) run(ctx context.Context) error {
 	}
 }
 
+// whenClosed returns a channel that is closed when a subscription has ended.
+func whenClosed(sub *nats.Subscription) <-chan struct{} {
+	closed := make(chan struct{})
+	end := sync.OnceFunc(func() { close(closed) })
+	sub.SetClosedHandler(func(string) { end() })
+	if !sub.IsValid() { // it ended before it had the handler
+		end()
+	}
+	return closed
+}
+
 // pull sends a request, and returns when the next one is due. They overlap, so that one is
 // always waiting.
 func (p *puller) pull(reply string) (next time.Duration) {
@@ -95,9 +111,13 @@ func (p *puller) pull(reply string) (next time.Duration) {
 	if p.large {
 		r.Batch, r.MaxBytes = 1, math.MaxInt32
 	}
-	p.reply, p.received, p.large = reply, false, false
+	p.reply = reply
+	p.received = false
+	p.large = false
 	p.mu.Unlock()
-	if next = pullEvery; r.Pin == "" {
+
+	next = pullEvery
+	if r.Pin == "" {
 		next = p.unpinned
 	}
 	r.Expires = next + pullEvery/2
@@ -108,6 +128,7 @@ func (p *puller) pull(reply string) (next time.Duration) {
 	return next
 }
 
+// handle passes a message on. If it has a new pin, the next request is sent at once, with that pin.
 func (p *puller) handle(m *nats.Msg) {
 	if m.Reply == "" {
 		p.status(m)
@@ -129,8 +150,8 @@ func (p *puller) status(m *nats.Msg) {
 	defer p.mu.Unlock()
 	description := strings.ToLower(m.Header.Get("Description"))
 	switch code := m.Header.Get("Status"); {
-	case m.Subject != p.reply, code == "408": // replaced, or expired
-	case code == "423": // the pin has moved
+	case m.Subject != p.reply, code == statusExpired: // the next request is sent or due
+	case code == statusPinMoved:
 		p.pin = ""
 		notify(p.again)
 	case description == "message size exceeds maxbytes":

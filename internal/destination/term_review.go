@@ -25,7 +25,7 @@ const (
 	// and a poll only guards against a lost notification.
 	idleAfter     = 5 * time.Second
 	idlePollEvery = 2 * time.Minute
-	// leaseFor is how long requests may start after the server confirmed the pin.
+	// leaseFor is how long requests may start after the server confirmed the pin (rule 34c).
 	leaseFor = pinTimeout - pullEvery
 	// recallWait replaces ackWait to make the server redeliver the unacknowledged messages.
 	recallWait = 500 * time.Millisecond
@@ -41,6 +41,10 @@ func pinOf(info *jetstream.ConsumerInfo) string {
 		return ""
 	}
 	return info.PriorityGroups[0].PinnedClientID
+}
+
+func hasPending(info *jetstream.ConsumerInfo) bool {
+	return info.NumPending > 0 || info.NumAckPending > 0
 }
 
 // settings are a consumer's desired configuration. A zero field means no opinion.
@@ -66,15 +70,7 @@ func (s *subscription) supervise(ctx context.Context) error {
 		if s.drained(time.Now()) {
 			return errReleased
 		}
-		wait := pollEvery
-		s.mu.Lock()
-		switch t := s.term; {
-		case t != nil && t.scheduler == nil && time.Since(t.began) < pinTimeout:
-			wait = recoveryPollEvery
-		case t == nil && idle && s.cfg.host != nil:
-			wait = idlePollEvery - rand.N(idlePollEvery/4)
-		}
-		s.mu.Unlock()
+		wait := s.pollInterval(idle)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -86,7 +82,8 @@ func (s *subscription) supervise(ctx context.Context) error {
 	}
 }
 
-// poll reports whether the destination is idle: nothing is pending, and no process is active.
+// poll reads the consumer's state, reviews the term by it, and stores the settings that follow. It reports whether the
+// destination is idle: nothing is pending, and no process is active.
 func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	call, cancel := context.WithTimeout(ctx, leaseFor/2)
 	defer cancel()
@@ -99,15 +96,17 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 		continue
 	}
 	if t := s.awaitsClaim(info); t != nil {
-		s.claimTerm(call, t)
+		s.claimTerm(call, t) // rule 36b
 	}
 	if ctx.Err() != nil {
 		return false, nil
 	}
+
 	s.mu.Lock()
 	want := s.review(ctx, info, asked)
 	retired := s.retire(info, asked)
 	s.mu.Unlock()
+
 	if retired {
 		want.window = s.idleWindow()
 	}
@@ -117,27 +116,46 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	if retired {
 		s.unpin(call)
 	}
-	unpinned, pending := pinOf(info) == "", info.NumPending > 0 || info.NumAckPending > 0
-	if unpinned && (pending || info.NumWaiting == 0) { // the waiting request may be lost
-		s.repull.Do(func() { notify(s.puller.again) })
+	if pinOf(info) != "" {
+		return false, nil
 	}
-	idle = unpinned && !pending && info.NumWaiting > 0
-	return idle && !s.summon(ctx, info), nil
+	if hasPending(info) || info.NumWaiting == 0 { // the waiting request may be lost
+		s.repull.Do(func() { notify(s.puller.again) })
+		return false, nil
+	}
+	summoned := s.summon(ctx, info)
+	return !summoned, nil
 }
 
-// retire ends a node's term if it has been idle, and holds nothing that the next term would
-// miss. The caller holds s.mu.
+// pollInterval returns the time until the next poll, given the result of the last.
+func (s *subscription) pollInterval(idle bool) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch t := s.term; {
+	case t.recovering() && time.Since(t.began) < pinTimeout:
+		return recoveryPollEvery
+	case t == nil && idle && s.cfg.host != nil:
+		return idlePollEvery - rand.N(idlePollEvery/4)
+	}
+	return pollEvery
+}
+
+// retire ends a node's term if it has been idle, and holds nothing that the next term would miss (rule 34e). It
+// reports whether it did. The caller holds s.mu.
 func (s *subscription) retire(info *jetstream.ConsumerInfo, asked time.Time) bool {
 	t := s.term
-	if s.cfg.host == nil || s.cfg.group() || t == nil || t.scheduler == nil {
+	if s.cfg.host == nil || s.cfg.group() || !t.active() {
 		return false
 	}
-	if len(t.held) > 0 || info.NumPending > 0 || info.NumAckPending > 0 || !t.scheduler.open.idle() {
+	if len(t.held) > 0 || hasPending(info) || !t.scheduler.open.idle() {
 		t.busy = asked
 	}
 	rested := t.scheduler.rested(asked) && t.scheduler.spacer.idle(asked)
-	if asked.Sub(t.busy) < idleAfter || !rested || s.report(t) != info.Config.Metadata[reportKey] {
+	if asked.Sub(t.busy) < idleAfter || !rested {
 		return false
+	}
+	if s.report(t) != info.Config.Metadata[reportKey] {
+		return false // its counts are not stored yet
 	}
 	s.endTerm()
 	s.puller.forget(t.pin)
@@ -157,10 +175,10 @@ func (s *subscription) awaitsClaim(info *jetstream.ConsumerInfo) *term {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.term
-	if !s.cfg.group() || t == nil || t.scheduler != nil {
+	if !s.cfg.group() || !t.recovering() {
 		return nil
 	}
-	t.claim = nil
+	t.claim = nil // that of an earlier poll is out of date
 	if t.pin != pinOf(info) || !t.complete(info) {
 		return nil
 	}
@@ -168,62 +186,81 @@ func (s *subscription) awaitsClaim(info *jetstream.ConsumerInfo) *term {
 }
 
 // expireResults drops the acknowledged sequences, and a group's results, that no term can need any more.
+// The caller holds s.mu.
 func (s *subscription) expireResults(info *jetstream.ConsumerInfo, asked time.Time) {
 	maps.DeleteFunc(s.settled, func(_ uint64, at time.Time) bool { return asked.Sub(at) > settledFor })
 	switch t := s.term; {
 	case !s.cfg.group():
-	case t != nil && t.scheduler != nil && t.pin == pinOf(info):
+	case t.active() && t.pin == pinOf(info):
 		s.jobs.expireResults(asked.Add(-resultKeptActive))
 	default:
 		s.jobs.expireResults(asked.Add(-resultKept))
 	}
 }
 
-// review compares the server's view with the term's. The caller holds s.mu.
+// review compares the term with the consumer's state, which was requested at asked. It returns the settings that the
+// consumer should have. The caller holds s.mu.
 func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo, asked time.Time) settings {
 	s.expireResults(info, asked)
-	t, pin := s.term, pinOf(info)
-	switch {
-	case t != nil && t.began.After(asked):
-		return settings{}
-	case t == nil || t.pin != pin:
-		if t != nil {
-			s.puller.forget(t.pin)
-		}
-		if s.endTerm(); pin == "" && info.NumAckPending > 0 {
-			return settings{ackWait: recallWait} // the redelivery pins one of the processes on standby
-		}
-		return settings{}
+	t := s.term
+	if t != nil && t.began.After(asked) {
+		return settings{} // info may be older than the term
+	}
+	if t == nil || t.pin != pinOf(info) {
+		return s.standBy(info)
 	}
 	t.paused = s.readSwitch(info)
-	if t.scheduler == nil {
-		if !t.complete(info) {
-			return settings{ackWait: recallWait}
+	if t.active() {
+		missed := s.received < info.Delivered.Consumer // receive notices that only if another message follows
+		if !missed && !t.fenced() {
+			return s.renew(t, info, asked)
 		}
-		if s.awaitsEarlierTerm(t) {
-			return settings{}
-		}
-		s.activate(ctx, t, info)
-	} else if missed := s.received < info.Delivered.Consumer; missed || t.fenced() { // no later message may show the loss
-		s.beginTerm(pin)
+		s.beginTerm(t.pin)
 		return settings{ackWait: recallWait}
 	}
+	if !t.complete(info) {
+		return settings{ackWait: recallWait} // rule 34b
+	}
+	if s.awaitsEarlierTerm(t) {
+		return settings{}
+	}
+	s.activate(ctx, t, info)
+	return s.renew(t, info, asked)
+}
+
+// standBy ends any term of a process that does not have the pin. The caller holds s.mu.
+func (s *subscription) standBy(info *jetstream.ConsumerInfo) settings {
+	if s.term != nil {
+		s.puller.forget(s.term.pin)
+		s.endTerm()
+	}
+	abandoned := pinOf(info) == "" && info.NumAckPending > 0
+	if abandoned {
+		return settings{ackWait: recallWait} // the redelivery pins one of the processes on standby (rule 34a)
+	}
+	return settings{}
+}
+
+// renew extends the lease of an active term whose pin the server has confirmed (rule 34c), and fits its window to
+// what it holds. The caller holds s.mu.
+func (s *subscription) renew(t *term, info *jetstream.ConsumerInfo, asked time.Time) settings {
 	if !t.paused && !t.leaving {
 		t.scheduler.extend(asked.Add(leaseFor))
 	}
 	if t.window == 0 || !t.scheduler.stocked() {
 		t.window = s.cfg.host.resize(t.window, len(t.held), s.pendingLimit())
 	}
-	t.crowded = len(t.held) >= t.window/2
-	window := t.window + t.scheduler.heldForGap(t.held, int(s.windowMax.Load()))
-	want := settings{ackWait: ackWait, window: window, report: s.report(t)}
-	if want.report == info.Config.Metadata[reportKey] || !s.reports.Allow() {
-		want.report = ""
+	t.crowded = t.halfFull()
+	heldForGap := t.scheduler.heldForGap(t.held, int(s.windowMax.Load())) // rule 38b
+	want := settings{ackWait: ackWait, window: t.window + heldForGap}
+	if report := s.report(t); report != info.Config.Metadata[reportKey] && s.reports.Allow() {
+		want.report = report
 	}
 	return want
 }
 
-// awaitsEarlierTerm reports whether an earlier term may have requests that this one does not know of.
+// awaitsEarlierTerm reports whether an earlier term may have requests that this one does not know of (rules 34c
+// and 36b). The caller holds s.mu.
 func (s *subscription) awaitsEarlierTerm(t *term) bool {
 	if s.cfg.group() {
 		return t.claim == nil
@@ -245,7 +282,8 @@ func (t *term) complete(info *jetstream.ConsumerInfo) bool {
 	return held >= info.NumAckPending
 }
 
-// activate ends the recovery and starts sending.
+// activate ends the recovery, and schedules its messages in stream order (rule 34b). They are sent once renew has
+// granted a lease. The caller holds s.mu.
 func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.ConsumerInfo) {
 	stored := readReport(&info.Config)
 	if s.cfg.group() {
@@ -273,7 +311,7 @@ func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.Co
 	})
 }
 
-// report returns the term's encoded report.
+// report returns the term's encoded report, after it has moved newGaps to the tally.
 func (s *subscription) report(t *term) string {
 	t.scheduler.tally.change(func(c *Counts) { c.Gaps += s.newGaps })
 	s.newGaps = 0
@@ -289,12 +327,16 @@ func (s *subscription) report(t *term) string {
 // created. A failure is repaired at the next poll.
 func (e *Engine) update(ctx context.Context, info *jetstream.ConsumerInfo, want settings) {
 	cfg := info.Config
-	text := cmp.Or(want.report, cfg.Metadata[reportKey], (&report{State: cmp.Or(readReport(&cfg).State, StateRunning)}).encode())
+	initial := report{State: cmp.Or(readReport(&cfg).State, StateRunning)}
+	text := cmp.Or(want.report, cfg.Metadata[reportKey], initial.encode())
 	window := min(cmp.Or(want.window, cfg.MaxAckPending), int(e.windowMax.Load()))
-	if cfg.AckWait == want.ackWait && cfg.MaxAckPending == window && cfg.MaxDeliver == -1 && cfg.Metadata[reportKey] == text {
+	sameLimits := cfg.AckWait == want.ackWait && cfg.MaxAckPending == window && cfg.MaxDeliver == -1
+	if sameLimits && cfg.Metadata[reportKey] == text {
 		return
 	}
-	cfg.AckWait, cfg.MaxAckPending, cfg.MaxDeliver = want.ackWait, window, -1
+	cfg.AckWait = want.ackWait
+	cfg.MaxAckPending = window
+	cfg.MaxDeliver = -1
 	cfg.Metadata = map[string]string{}
 	maps.Copy(cfg.Metadata, info.Config.Metadata)
 	cfg.Metadata[reportKey] = text

@@ -37,12 +37,12 @@ type Sender struct {
 	reload    time.Duration
 	now       func() time.Time
 
-	mu       sync.Mutex
-	current  *resolved
-	loadedAt time.Time
+	mu       sync.Mutex // guards the fields below, and is held while the secrets are read
+	current  *resolved  // nil only within NewSender
+	loadedAt time.Time  // the secrets are read again when reload has passed since
 }
 
-// resolved is everything that depends on the values of the secrets.
+// resolved is everything that depends on the values of the secrets. Requests share it, so it never changes.
 type resolved struct {
 	values    secrets
 	origins   map[string][]string
@@ -50,16 +50,27 @@ type resolved struct {
 	endpoint  *endpoint
 	header    map[string]string
 	authorize Authorizer
-	hidden    []string
+	hidden    []string // the texts that no result may contain
+}
+
+// madeFrom reports whether r exists, and has these secrets.
+func (r *resolved) madeFrom(values secrets, origins map[string][]string) bool {
+	return r != nil && maps.Equal(values, r.values) && maps.EqualFunc(origins, r.origins, slices.Equal)
 }
 
 // NewSender reads the destination's secrets and checks that the policy allows
 // them for its host. It does not use the network.
 func NewSender(encoder *Encoder, policy Policy) (*Sender, error) {
 	cfg := &encoder.cfg
-	names := References(slices.Concat([]string{cfg.URL, cfg.Credentials}, cfg.Secrets, slices.Collect(maps.Values(encoder.fixed)))...)
+	headers := slices.Collect(maps.Values(encoder.fixed))
+	names := References(slices.Concat([]string{cfg.URL, cfg.Credentials}, cfg.Secrets, headers)...)
 	slices.Sort(names)
-	s := &Sender{Encoder: encoder, transport: boundTransport{transport: newTransport(&policy), names: slices.Compact(names)}, reload: reloadEvery, now: time.Now}
+	s := &Sender{
+		Encoder:   encoder,
+		transport: boundTransport{transport: newTransport(&policy), names: slices.Compact(names)},
+		reload:    reloadEvery,
+		now:       time.Now,
+	}
 	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, storedPrefix) }) {
 		s.reload = reloadStoredEvery
 	}
@@ -90,6 +101,7 @@ func (s *Sender) CheckAddress(ctx context.Context) error {
 	return s.private().Err
 }
 
+// resolve returns what a request needs, and reads the secrets again if that is due.
 func (s *Sender) resolve() (*resolved, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +113,7 @@ func (s *Sender) resolve() (*resolved, error) {
 	case err != nil && (s.current == nil || errors.Is(err, ErrSecret)):
 		return nil, err
 	case err != nil: // NATS is unavailable, which is no fault of the destination
-	case s.current == nil || !maps.Equal(values, s.current.values) || !maps.EqualFunc(origins, s.current.origins, slices.Equal):
+	case !s.current.madeFrom(values, origins):
 		next, err := s.bind(values, origins)
 		if err != nil {
 			return nil, err
@@ -112,15 +124,23 @@ func (s *Sender) resolve() (*resolved, error) {
 	return s.current, nil
 }
 
+// bind puts the secrets' values into the URL, the headers and the credentials.
 func (s *Sender) bind(values secrets, origins map[string][]string) (*resolved, error) {
-	bound := boundTransport{s.transport.transport, s.transport.names, origins}
-	r := &resolved{values: values, origins: origins, client: bound.client(), header: map[string]string{}, hidden: slices.Collect(maps.Values(values))}
+	bound := boundTransport{transport: s.transport.transport, names: s.transport.names, origins: origins}
+	r := &resolved{
+		values:  values,
+		origins: origins,
+		client:  bound.client(),
+		header:  map[string]string{},
+		hidden:  slices.Collect(maps.Values(values)),
+	}
 	template := s.cfg.URL
 	if !s.transport.policy.Trusted { // a webhooks file's variables are substituted as text
 		template = escapeSecrets(template, values)
 	}
 	var err error
-	if r.endpoint, err = newEndpoint(template, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values); err != nil {
+	r.endpoint, err = newEndpoint(template, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values)
+	if err != nil {
 		return nil, err
 	}
 	if err := bound.check(r.endpoint.url); err != nil {
@@ -131,21 +151,21 @@ func (s *Sender) bind(values secrets, origins map[string][]string) (*resolved, e
 		r.hidden = append(r.hidden, user.Username()+":"+password, password)
 	}
 	for name, text := range s.fixed {
-		if r.header[name] = values.expand(text); !validHeaderValue(r.header[name]) {
+		r.header[name] = values.expand(text)
+		if !validHeaderValue(r.header[name]) {
 			return nil, fmt.Errorf("%w: the value of header %s contains a control character", ErrSecret, name)
 		}
 		if SecretName(name) {
 			r.hidden = append(r.hidden, r.header[name])
 		}
 	}
-	access := &Access{
-		Credentials: values.expand(s.cfg.Credentials),
-		Client:      boundTransport{s.transport.transport, References(s.cfg.Credentials), origins}.client(),
-	}
+	login := boundTransport{transport: s.transport.transport, names: References(s.cfg.Credentials), origins: origins}
+	access := &Access{Credentials: values.expand(s.cfg.Credentials), Client: login.client()}
 	for _, secret := range s.cfg.Secrets {
 		access.Secrets = append(access.Secrets, values.expand(secret))
 	}
-	r.hidden = append(append(r.hidden, access.Secrets...), access.Credentials)
+	r.hidden = append(r.hidden, access.Secrets...)
+	r.hidden = append(r.hidden, access.Credentials)
 	if r.authorize, err = s.format.Authorize(access); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSecret, err)
 	}
@@ -163,29 +183,24 @@ func (s *Sender) Test(ctx context.Context, batch []preset.Item) (result preset.R
 	return s.exchange(ctx, batch, true)
 }
 
+// exchange makes one request, and classifies and redacts its response. With show, it also returns the body.
 func (s *Sender) exchange(ctx context.Context, batch []preset.Item, show bool) (preset.Result, string) {
 	r, err := s.resolve()
 	if err != nil {
 		return preset.Result{Outcome: preset.Blocked, Err: err}, ""
 	}
-	request := &Request{ID: batch[0].ID, Payload: s.payload(batch)}
-	if request.Request, err = http.NewRequestWithContext(ctx, http.MethodPost, r.endpoint.fill(batch[0].Path), bytes.NewReader(request.Payload)); err != nil {
-		return preset.Result{Outcome: preset.Rejected, Err: fmt.Errorf("url: %w", errURL)}, ""
+	request, err := s.newRequest(ctx, r, batch)
+	if err != nil {
+		return preset.Result{Outcome: preset.Rejected, Err: err}, ""
 	}
-	request.Header = s.header(r.header, batch[0])
 	response, cut, err := s.send(ctx, r, request)
 	if errors.Is(err, preset.ErrPrivate) {
 		return s.private(), ""
-	} else if err != nil {
+	}
+	if err != nil {
 		return failure(err, s.redactor(r, request)), ""
 	}
-	result := preset.Result{
-		Outcome: preset.Classify(response.Status), Status: response.Status,
-		RetryAfter: preset.RetryAfter(response.Header.Get("Retry-After"), s.now()),
-	}
-	if s.format.Classify != nil {
-		s.format.Classify(response, batch, &result)
-	}
+	result := s.classify(response, batch)
 	if result.Outcome == preset.Delivered && len(result.Failed) == 0 && !show {
 		return result, ""
 	}
@@ -202,6 +217,30 @@ func (s *Sender) exchange(ctx context.Context, batch []preset.Item, show bool) (
 	return result, printable(redact.text(string(response.Body), cut), shownMax)
 }
 
+func (s *Sender) newRequest(ctx context.Context, r *resolved, batch []preset.Item) (*Request, error) {
+	first := batch[0]
+	payload := s.payload(batch)
+	post, err := http.NewRequestWithContext(ctx, http.MethodPost, r.endpoint.fill(first.Path), bytes.NewReader(payload))
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", errURL) // err quotes the URL, which may contain a secret
+	}
+	post.Header = s.header(r.header, first)
+	return &Request{Request: post, ID: first.ID, Payload: payload}, nil
+}
+
+// classify returns the usual meaning of a response, as the preset corrects it. Its errors are not yet redacted.
+func (s *Sender) classify(response *Response, batch []preset.Item) preset.Result {
+	result := preset.Result{
+		Outcome:    preset.Classify(response.Status),
+		Status:     response.Status,
+		RetryAfter: preset.RetryAfter(response.Header.Get("Retry-After"), s.now()),
+	}
+	if s.format.Classify != nil {
+		s.format.Classify(response, batch, &result)
+	}
+	return result
+}
+
 // send returns the response, and whether its body is incomplete.
 func (s *Sender) send(ctx context.Context, r *resolved, request *Request) (response *Response, cut bool, err error) {
 	if err := r.authorize(ctx, request); err != nil {
@@ -214,7 +253,8 @@ func (s *Sender) send(ctx context.Context, r *resolved, request *Request) (respo
 	defer func() { _ = reply.Body.Close() }()
 	// The status decides, even if the body breaks off.
 	body, err := io.ReadAll(io.LimitReader(reply.Body, responseMax))
-	return &Response{reply.StatusCode, reply.Header, body}, err != nil || len(body) == responseMax, nil
+	cut = err != nil || len(body) == responseMax
+	return &Response{Status: reply.StatusCode, Header: reply.Header, Body: body}, cut, nil
 }
 
 // redactor knows the configured secrets and those derived for one request, such

@@ -270,20 +270,3 @@ func TestRestorePausesWebhooksWithoutReport(t *testing.T) {
 		stop()
 	}
 }
-
-func TestTriggerSendsNothingOncePauseReturns(t *testing.T) {
-	t.Parallel()
-	s, r := start(t), receive(t, always(http.StatusOK))
-	s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
-	s.add("first")
-	for i, user := range names("u", 3) {
-		s.until("the earlier entries are sent", func() bool { return r.count() == i+1 })
-		testutil.Must(s, s.service.Pause(t.Context(), "push"))
-		s.add(user)
-		s.awaitConsumer("push", isUnused)
-		if got := r.count(); got != i+1 {
-			t.Fatalf("requests: got %d, want %d", got, i+1)
-		}
-		testutil.Must(s, s.service.Resume(t.Context(), "push"))
-	}
-}

@@ -35,3 +35,21 @@ func TestSwitchesAreReadOnlyAfterAWrite(t *testing.T) {
 		}
 	}
 }
+
+// Rule 40b.
+func TestCampaignNoticesAnEditBeforeAFinalSkip(t *testing.T) {
+	withTermSite(t, func(t *testing.T, s *termSite) {
+		s.apply(`"audience": "cart", "mode": "trigger"`)
+		d := s.destination()
+		d.Destination.Channel = "email"
+		f := &filter{cfg: &d.Destination, paused: s.admin.newSwitchCheck(d).holds}
+		entry := &delivery{record: &record{summary: summary{Imported: true}}}
+		if got, err := f.beforeAttempt(t.Context(), entry); err != nil || got.skip != SkipImported {
+			t.Errorf("before the edit: got %+v and %v, want a skip", got, err)
+		}
+		s.apply(`"audience": "cart", "mode": "trigger", "concurrency": 2`)
+		if got, err := f.beforeAttempt(t.Context(), entry); err != nil || got.wait == 0 {
+			t.Errorf("after the edit: got %+v and %v, want a wait", got, err)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
@@ -155,4 +156,47 @@ func TestReplacementHasTheDeliverysID(t *testing.T) {
 	if got, err := sent.MarshalJSON(); err != nil || string(got) != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
+}
+
+// Rule 33.
+func TestTriggerWaitsForItsRevisionAndSkipsEarlierVersions(t *testing.T) {
+	t.Parallel()
+	f := &filter{cfg: &preset.Config{Mode: preset.Trigger}, rule: control.Rule{Revision: 7, Version: 2}}
+	f.barrier = func(_ context.Context, r CaughtUpRequest) error {
+		if r.Revision != 7 {
+			t.Errorf("the barrier's revision: got %d, want 7", r.Revision)
+		}
+		return errBehind
+	}
+	for version, want := range map[uint64]Skip{1: SkipRuleChanged, 2: ""} {
+		got, err := f.beforeAttempt(t.Context(), &delivery{record: &record{summary: summary{Version: version}}})
+		if err != nil || got.send != nil || got.skip != want {
+			t.Errorf("version %d: got %+v and %v, want nothing sent and the skip %q", version, got, err, want)
+		}
+	}
+}
+
+// Rule 38a.
+func TestTriggerReadsTheRecordAfterTheBarrier(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		cfg := storedConfig(preset.Config{Mode: preset.Trigger, Attempts: 1})
+		r := newRig(t, cfg, preset.Limits{}, always(http.StatusOK))
+		r.filter.barrier = func(_ context.Context, request CaughtUpRequest) error {
+			if want := request.Key == "anon"; request.Anonymous != want {
+				t.Errorf("%s waits for all partitions: got %t, want %t", request.Key, request.Anonymous, want)
+			}
+			switch waited := time.Since(r.started); {
+			case waited < 10*time.Second:
+				return context.DeadlineExceeded
+			case waited < 20*time.Second:
+				return errBehind
+			case request.Key == "buyer": // the order was the last of the backlog
+				r.toggle("buyer")
+			}
+			return nil
+		}
+		r.toggle("buyer", "anon")
+		r.wantAfter(t, 19*time.Second)
+		r.wantAfter(t, time.Minute, "anon entered")
+	})
 }

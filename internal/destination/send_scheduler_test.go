@@ -460,3 +460,27 @@ func TestDisplacedAreDropped(t *testing.T) {
 		}
 	})
 }
+
+// Rule 35a.
+func TestExitWaitsForTheRetryOfItsEntry(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		r := newRig(t, storedConfig(preset.Config{}), preset.Limits{}, always(http.StatusBadGateway))
+		r.toggle("ann")
+		r.wantAfter(t, retryWaitMin/4)
+		r.setResponse(always(http.StatusOK))
+		r.toggle("ann", "bob")
+		r.wantAfter(t, retryWaitMin/4, "bob entered")
+		r.wantAfter(t, retryWaitMin, "bob entered", "ann entered", "ann exited")
+	})
+}
+
+// Rule 35c.
+func TestMergeEntryWaitsForTheAnonymousExit(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		r := newRig(t, storedConfig(preset.Config{}), preset.Limits{}, always(http.StatusOK))
+		r.toggle("anon")
+		r.move("anon", usher.CauseMerge, "ann")
+		r.move("ann", usher.CauseMerge, "anon")
+		r.wantAfter(t, time.Second, "anon entered", "anon exited", "ann entered")
+	})
+}

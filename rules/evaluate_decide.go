@@ -135,47 +135,82 @@ func (e *Evaluator) markAll(ds []decisionIndex) {
 	}
 }
 
+// decideAudience decides whether the key is a member of an audience now. It stores the result, emits any change,
+// and queues the decisions that depend on it.
 func (e *Evaluator) decideAudience(d decisionIndex) {
 	dec := &e.set.decisions[d]
 	was := e.record(d)
-	rec := was
-	rec.raw, rec.wake = false, membership.Never
-	if !dec.paused() && e.state.known {
-		rec.raw, rec.wake = e.evaluateRoot(dec)
-	}
-	if e.waits.direct && rec.raw && !was.raw {
-		rec.waitCause, rec.interrupted = OwnWait, false
-	}
-	if dec.follows != "" && rec.raw && !was.raw {
-		e.followEntry(dec, &rec)
-	}
-	if e.replaced != nil && was.member && was.raw && !rec.raw {
-		rec.interrupted = true
-	}
-	life := e.lifecycle(d, rec.raw != was.raw)
-	due := membership.Never
-	newEntry := e.isNewEntry(rec)
-	granted := rec.grant && (rec.raw || e.awaitsLinger(d))
-	rec.awaitsSlot = rec.awaitsSlot && rec.raw && !was.member && !granted
-	if rec.grant = false; was.member || granted {
-		rec.member, due = e.stay(dec, rec, life)
-	} else if rec.raw {
-		rec.member, due = e.admit(dec, &rec, &life, newEntry)
-	}
-	rec.wake = min(rec.wake, due)
-	rec.heldOut = rec.member && e.holdsOut(dec, newEntry)
-	if rec.member != was.member && !granted || was.member && rec.heldOut != was.heldOut {
-		rec.since = e.now
-	}
 	published := e.published(d, was)
-	if published.member && was.member && !rec.member {
+
+	rec := was
+	rec.raw, rec.wake = e.evaluateWhen(dec)
+	e.updateWaitCause(dec, was, &rec)
+
+	life := e.lifecycle(d, rec.raw != was.raw)
+	e.applyLifecycle(dec, was, &rec, &life)
+	exits := was.member && !rec.member
+	if exits && published.member { // only an exit that is emitted starts a cooldown
 		life.exited, life.exitAt = true, e.now
 	}
+
 	e.storeRecord(rec)
 	e.storeLifecycle(dec, rec, life)
 	e.emitChange(d, published, rec)
 	if rec.visible() != was.visible() || rec.visible() != published.visible() {
 		e.markAll(dec.targets)
+	}
+}
+
+// evaluateWhen returns the result of an audience's when, and its next deadline. The result is false while the
+// audience is paused, and for a key without a history.
+func (e *Evaluator) evaluateWhen(dec *decision) (raw bool, wake int64) {
+	if dec.paused() || !e.state.known {
+		return false, membership.Never
+	}
+	return e.evaluateRoot(dec)
+}
+
+// updateWaitCause records what has changed the result of when, which decides whether the next entry fires a trigger.
+func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *membershipState) {
+	turnedTrue := rec.raw && !was.raw
+	if turnedTrue && e.waits.direct {
+		rec.waitCause, rec.interrupted = OwnWait, false
+	}
+	if turnedTrue && dec.follows != "" {
+		e.followEntry(dec, rec)
+	}
+
+	turnedFalse := was.raw && !rec.raw
+	byEdit := e.replaced != nil
+	if turnedFalse && byEdit && was.member {
+		rec.interrupted = true
+	}
+}
+
+// applyLifecycle derives the membership and its holdout group from the result of when.
+func (e *Evaluator) applyLifecycle(dec *decision, was membershipState, rec *membershipState, life *lifecycleRecord) {
+	newEntry := e.isNewEntry(*rec)
+	// A merged id's membership goes on without a new admission. Its grant lasts for one decision.
+	granted := rec.grant && (rec.raw || e.awaitsLinger(rec.decision))
+	rec.grant = false
+
+	due := membership.Never
+	switch {
+	case was.member || granted:
+		rec.awaitsSlot = false
+		rec.member, due = e.stay(dec, *rec, *life)
+	case rec.raw:
+		rec.member, due = e.admit(dec, rec, life, newEntry)
+	default:
+		rec.awaitsSlot = false
+	}
+	rec.wake = min(rec.wake, due)
+	rec.heldOut = rec.member && e.holdsOut(dec, newEntry)
+
+	flipped := rec.member != was.member && !granted
+	changedGroup := was.member && rec.heldOut != was.heldOut
+	if flipped || changedGroup {
+		rec.since = e.now
 	}
 }
 

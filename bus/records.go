@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // Records is a set of small configuration records of one kind, stored in the
@@ -177,18 +177,18 @@ func (r *Records) Latest(ctx context.Context) (uint64, error) {
 // Permitted returns the server's refusal if the connection's role may not read records. A
 // denied request gets no response, so it would otherwise end only by timing out.
 func (r *Records) Permitted(ctx context.Context) error {
-	nc, get := r.defs.conn.nc, apiMessageGet+bucketStream(subject.BucketDefinitions)
 	ctx, cancel := context.WithTimeout(ctx, r.defs.conn.cfg.RequestTimeout)
 	defer cancel()
-	before := nc.LastError()
-	// A refusal arrives before the flush's response. Other failures are left to the next request.
-	_ = nc.PublishRequest(get, nc.NewInbox(), []byte(`{"last_by_subj": "`+definitionSubject(headKey)+`"}`))
-	_ = nc.FlushWithContext(ctx)
-	err := nc.LastError()
-	if err != before && errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), get) { //nolint:errorlint // whether it is a new error
+	nc := r.defs.conn.nc
+	err := natslink.Probe(ctx, nc, &nats.Msg{
+		Subject: apiMessageGet + bucketStream(subject.BucketDefinitions),
+		Reply:   nc.NewInbox(),
+		Data:    []byte(`{"last_by_subj": "` + definitionSubject(headKey) + `"}`),
+	})
+	if errors.Is(err, nats.ErrPermissionViolation) {
 		return err
 	}
-	return nil
+	return nil // other failures are left to the next request
 }
 
 // GetJSON decodes a record into v, and returns the record. If there is none, v is left unchanged.

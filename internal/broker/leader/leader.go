@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // Query selects one message: by sequence, the last on a subject, or the first on a
@@ -73,15 +75,12 @@ func isUserWildcard(filter string) bool {
 
 // Denied reports whether the connection's last error is the server's refusal of a [Get].
 func Denied(nc *nats.Conn, stream string) bool {
-	err := nc.LastError()
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), Prefix+stream)
+	return natslink.Denial(nc, Prefix+stream) != nil
 }
 
-// Permitted reports false if the server refuses a [Get] on the stream, without waiting for a timeout: the
-// refusal arrives before the response to a flush. Other failures are left to the next request. The context
-// needs a deadline.
+// Permitted reports false if the server refuses a [Get] on the stream, without waiting for a timeout.
+// Other failures are left to the next request. The context needs a deadline.
 func Permitted(ctx context.Context, nc *nats.Conn, stream string) bool {
-	_ = nc.PublishRequest(Prefix+stream, nc.NewInbox(), []byte(`{"seq": 1}`))
-	_ = nc.FlushWithContext(ctx)
-	return !Denied(nc, stream)
+	get := &nats.Msg{Subject: Prefix + stream, Reply: nc.NewInbox(), Data: []byte(`{"seq": 1}`)}
+	return !errors.Is(natslink.Probe(ctx, nc, get), nats.ErrPermissionViolation)
 }

@@ -2,11 +2,11 @@ package natsconf
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // ReadRemedy returns the remedy for a request that has failed with err. It blames the credentials only if the
@@ -37,6 +37,5 @@ func deniesSubscription(nc *nats.Conn, subj string) bool {
 	if nc.FlushTimeout(probeTimeout) != nil { // a refusal arrives before the flush's response
 		return false
 	}
-	err = nc.LastError()
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), subj)
+	return natslink.Denial(nc, subj) != nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/deploy"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // ErrOutdated means that the server lacks permissions that the current files grant.
@@ -42,16 +43,12 @@ func Require(ctx context.Context, nc *nats.Conn, feature string) error {
 func Check(ctx context.Context, nc *nats.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	before := nc.LastError()
-	err := nc.Publish(probeSubject, nil)
-	if err == nil {
-		err = nc.FlushWithContext(ctx) // a refusal arrives before the flush's response
+	err := natslink.Probe(ctx, nc, &nats.Msg{Subject: probeSubject})
+	if IsProbe(err) {
+		return ErrOutdated
 	}
 	if err != nil {
 		return fmt.Errorf("check the NATS configuration: %w", err)
-	}
-	if after := nc.LastError(); after != before && IsProbe(after) { //nolint:errorlint // whether it is another error
-		return ErrOutdated
 	}
 	return nil
 }

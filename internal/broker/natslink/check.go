@@ -42,21 +42,32 @@ func ReachLeader(ctx context.Context, nc *nats.Conn) error {
 
 // leaderDenied reports whether the connection's user lacks the permission for [ReachLeader].
 func leaderDenied(nc *nats.Conn) bool {
-	err := nc.LastError()
-	return denies(err, `"`+accountInfo+`"`)
+	return Denial(nc, `"`+accountInfo+`"`) != nil
 }
 
 // Denial returns a connection's last error if that denies a subject which contains part, and otherwise nil. A denied
 // request itself only times out.
 func Denial(nc *nats.Conn, part string) error {
-	if last := nc.LastError(); denies(last, part) {
+	last := nc.LastError()
+	if errors.Is(last, nats.ErrPermissionViolation) && strings.Contains(last.Error(), part) {
 		return last
 	}
 	return nil
 }
 
-func denies(err error, part string) bool {
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), part)
+// Probe publishes a message to learn in one round trip whether its subject is permitted. If it is not, the error
+// wraps [nats.ErrPermissionViolation]. Any other error leaves that unknown. The context needs a deadline.
+func Probe(ctx context.Context, nc *nats.Conn, m *nats.Msg) error {
+	before := nc.LastError()
+	if err := nc.PublishMsg(m); err != nil {
+		return err
+	}
+	err := nc.FlushWithContext(ctx) // a denial arrives before the flush's response
+	denial := Denial(nc, m.Subject)
+	if denial != nil && denial != before { //nolint:errorlint // compares identity
+		return denial
+	}
+	return err
 }
 
 // ReachLog returns the check for producers. Its message expects a stream that does not exist, so the leader of

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 const (
@@ -56,18 +57,15 @@ type Mover struct {
 }
 
 // CheckPermission returns [ErrNotPermitted] if the connection may not move streams. A denied request would only time out.
-func (m *Mover) CheckPermission() error {
-	nc := m.JetStream.Conn()
-	if err := nc.Publish(apiEvacuate+m.Streams[0], nil); err != nil { // it names no server, and so moves nothing
-		return err
-	}
-	if err := nc.FlushTimeout(requestTimeout); err != nil {
-		return err
-	}
-	if err := nc.LastError(); errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), apiEvacuate) {
+func (m *Mover) CheckPermission(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	evacuate := &nats.Msg{Subject: apiEvacuate + m.Streams[0]} // it names no server, and so moves nothing
+	err := natslink.Probe(ctx, m.JetStream.Conn(), evacuate)
+	if errors.Is(err, nats.ErrPermissionViolation) {
 		return ErrNotPermitted
 	}
-	return nil
+	return err
 }
 
 // Placement returns the placement once every stream has a leader and none is moving.

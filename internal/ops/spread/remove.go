@@ -80,7 +80,7 @@ func (r *remover) check(ctx context.Context, conn *bus.Conn) (ServerState, error
 	if r.spreader, err = newSpreader(ctx, conn.NATS(), &inst, r.cfg); err != nil {
 		return state, err
 	}
-	if err := r.mover.CheckPermission(); err != nil {
+	if err := r.mover.CheckPermission(ctx); err != nil {
 		return state, err
 	}
 	return state, r.mover.AwaitLeaders(ctx)

@@ -108,7 +108,7 @@ func Run(ctx context.Context, conn *bus.Conn, cfg Config) (Result, error) {
 	if cfg.DryRun || len(plan.Moves)+len(plan.Leaders) == 0 {
 		return plan, nil
 	}
-	if err := s.mover.CheckPermission(); err != nil {
+	if err := s.mover.CheckPermission(ctx); err != nil {
 		return Result{}, err
 	}
 	if cfg.Planned != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -122,9 +121,7 @@ func (r *memberIndex) emptied(revision uint64) bool {
 		return false
 	}
 	for key, a := range r.audiences {
-		d, defined := r.set.Definition(key.audience)
-		active := defined && d.Status == audience.Active
-		if !active && !key.shadow && a.members.Len() > 0 {
+		if !r.set.IsActive(key.audience) && !key.shadow && a.members.Len() > 0 {
 			return false
 		}
 	}

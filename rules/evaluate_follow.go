@@ -31,3 +31,13 @@ func (e *Evaluator) followEntry(dec *decision, rec *membershipState) {
 		}
 	}
 }
+
+// IsActive reports whether the set has an audience that is neither paused nor a shadow, and follows none that is.
+func (rs *RuleSet) IsActive(key membership.AudienceKey) bool {
+	d, ok := rs.Definition(key)
+	if !ok || d.Status != audience.Active {
+		return false
+	}
+	original := d.Followed()
+	return original == "" || rs.IsActive(original)
+}

@@ -58,7 +58,7 @@ func (sw *sweeper) editedMembers(c *change) (members []membership.UserKey) {
 	}
 	most := min(membersFirstMax, loadsPerScan+sw.m.scanner.saved.hashes.Len()/probesPerLoad)
 	for _, name := range edited {
-		if !isActive(from, name) || !isActive(c.rules, name) {
+		if !from.IsActive(name) || !c.rules.IsActive(name) {
 			continue
 		}
 		if keys := sw.m.cfg.Members(name); len(members)+len(keys) <= most {

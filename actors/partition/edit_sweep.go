@@ -7,7 +7,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -93,17 +92,12 @@ func (sw *sweeper) queueLeaving(c *change) {
 		return
 	}
 	for _, name := range from.Audiences() {
-		if isActive(from, name) && !isActive(c.rules, name) {
+		if from.IsActive(name) && !c.rules.IsActive(name) {
 			for _, key := range sw.m.cfg.Members(name) {
 				sw.leaving.Push(string(key))
 			}
 		}
 	}
-}
-
-func isActive(set *rules.RuleSet, name membership.AudienceKey) bool {
-	d, ok := set.Definition(name)
-	return ok && d.Status == audience.Active
 }
 
 // pumpLeaving gives a few members of stopped audiences all the changes that they lack, in order. Their steps

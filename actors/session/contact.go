@@ -2,7 +2,6 @@ package session
 
 import (
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,7 +63,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	if d, ok := s.set.Definition(q.Audience); q.Audience != "" && (!ok || d.Scope != s.set.ScopeOf(s.key)) {
 		return Contact{}, false
 	}
-	if d, ok := s.set.Definition(q.Exclude); q.Exclude != "" && (!ok || d.Status != audience.Active || d.Scope != s.set.ScopeOf(s.key)) {
+	if d, _ := s.set.Definition(q.Exclude); q.Exclude != "" && (!s.set.IsActive(q.Exclude) || d.Scope != s.set.ScopeOf(s.key)) {
 		return Contact{}, false
 	}
 	applied := s.at

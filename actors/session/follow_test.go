@@ -78,3 +78,18 @@ func TestFollowerFiresExactlyWhenItsOriginalDoes(t *testing.T) {
 		t.Error("no story has a live entry")
 	}
 }
+
+// A suspended follower has no members, so as an exclusion it would let every message through.
+func TestSuspendedFollowerIsNoActiveExclusion(t *testing.T) {
+	t.Parallel()
+	const definitions = `
+- {audience: original, status: %s, when: {event: A}}
+- {audience: first, follow: true, when: {audience: original}}
+- {audience: second, follow: true, when: {audience: first}}`
+	for status, want := range map[string]bool{"active": true, "paused": false, "shadow": false} {
+		r := newValuesRun(t, fmt.Sprintf(definitions, status), session.Config{})
+		if _, got := r.s.Contact(r.ev, r.at, session.ContactQuery{Exclude: "second"}); got != want {
+			t.Errorf("the original is %s: got %v, want %v", status, got, want)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
@@ -57,7 +58,7 @@ func ChannelResource() control.Kind {
 		if key := cfg.Policy.Exclude; key != "" {
 			spec.Needs = append(spec.Needs, key)
 			spec.Fit = func(all control.Definitions) (fit control.Fit) {
-				if d := all[key]; d != nil && (!d.IsAudience() || d.Scope != "" || d.Status != audience.Active || d.Holdout != nil) {
+				if d := all[key]; d != nil && !canExclude(d, all) {
 					fit.Errors = audience.Diagnostics{{Message: fmt.Sprintf("channel %s excludes %s, which must be an active audience of users, without a holdout", cfg.Name, key)}}
 				}
 				fit.IfComplete = exclusionWarnings(cfg.Name, cfg.Policy.Consent, key, all)
@@ -191,4 +192,10 @@ func alone(cfg preset.Config) preset.Config {
 		cfg.URL, cfg.Address = "https://channel.invalid", []string{preset.NoAddress}
 	}
 	return cfg
+}
+
+// canExclude reports whether a definition can be a channel's exclusion.
+func canExclude(d *audience.Definition, all control.Definitions) bool {
+	active := d.Status == audience.Active && campaign.InactiveOriginal(d, all) == nil
+	return d.IsAudience() && d.Scope == "" && active && d.Holdout == nil
 }

@@ -92,7 +92,7 @@ func (f *ruleSet) adopt(c audience.Condition, previous *ruleSet) {
 // active reports whether an audience is evaluated.
 func (f *ruleSet) active(key membership.AudienceKey) bool {
 	d, known := f.defs[key]
-	return known && d.Status != audience.Paused
+	return known && d.Status != audience.Paused && !f.suspended(d.Definition)
 }
 
 // walk visits a condition and all below it.

@@ -47,6 +47,7 @@ func (k *keyAudit) trackWaits() {
 		}
 	}
 	k.input = attribution{}
+	clear(k.endedWaits)
 }
 
 // noteEntry ends the wait for an audience that depends on the time of day, even one that the

@@ -60,6 +60,9 @@ type keyAudit struct {
 	remnant    bool                     // only such a duplicate remained after the key was merged
 	selected   map[*audience.Match]list // cache of the events that each match selects
 
+	// endedWaits has the audiences entered in the present evaluation, each with the cause of its wait.
+	endedWaits map[membership.AudienceKey]membership.Cause
+
 	claimant     *body // the event whose sender owns the entity
 	claimTrusted bool
 	claims       []Claim
@@ -115,6 +118,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		inexact:       make(map[string]bool),
 		uncertainties: make(map[membership.AudienceKey][]uncertainty),
 		audiences:     make(map[membership.AudienceKey]*lifecycle),
+		endedWaits:    make(map[membership.AudienceKey]membership.Cause),
 		goals:         make(goals),
 		heldSince:     make(map[string]int64),
 		changedAt:     make(map[string]int64),
@@ -477,6 +481,9 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	if flipped && truth && why.direct {
 		a.waitCause, a.interrupted = "", 0
 	}
+	if flipped && truth {
+		k.followWait(a, d.Definition)
+	}
 	if flipped && !truth && a.member && k.revising {
 		a.interrupted = k.applied
 	}
@@ -503,6 +510,7 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 			a.enter(d.Definition, k.now, sent)
 		}
 		k.emit(key, a, membership.Entered, d.Version, why.delayed(wait), flipped)
+		k.endedWaits[key] = wait
 	case was && !is:
 		k.emit(key, a, membership.Exited, d.Version, why, flipped)
 		a.leave(d.Definition, k.now)

@@ -112,24 +112,29 @@ func TestPropertySkippedUsers(t *testing.T) {
 	// Each case compiles ten revisions. With too few, the rarest kind of user is missing.
 	const casesMin = 26
 	for _, seed := range cases[:min(len(cases), max(casesMin, 1+len(cases)/4))] {
-		c := drawManyEdits(seed)
-		sets := compileWithRetentions(t, c, seed)
-		cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}
-		eager, lazy := newDriverOf(nil, cfg, sets), newDriverOf(nil, cfg, sets)
-		lazy.skips = (&skipper{t, fmt.Sprint("case ", seed), cfg, session.NewProbe(cfg), seen}).skips
-		for i := range c.log {
-			for _, d := range []*driver{eager, lazy} {
-				if err := d.read(&c.log[i], c.applied[c.log[i].Seq]); err != nil {
-					t.Fatalf("case %d: %v", seed, err)
-				}
-			}
-		}
-		if !reflect.DeepEqual(eager.transitions, lazy.transitions) || !reflect.DeepEqual(eager.heldOut, lazy.heldOut) {
-			t.Errorf("case %d: the transitions differ\n%s", seed, c)
-		}
+		drawManyEdits(seed).checkSkipping(t, seed, seen)
 	}
 	t.Log(seen)
 	if len(cases) > 1 {
 		checkCovered(t, "user", seen, []string{"affected", "probed", "dormant", "probed after an omitted deadline", "dormant after an omitted deadline"})
+	}
+}
+
+// checkSkipping runs a case with and without skipping users, and counts the kinds of users in seen.
+func (c *differentialCase) checkSkipping(t *testing.T, seed uint64, seen map[string]int) {
+	t.Helper()
+	sets := compileWithRetentions(t, c, seed)
+	cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}
+	eager, lazy := newDriverOf(nil, cfg, sets), newDriverOf(nil, cfg, sets)
+	lazy.skips = (&skipper{t, fmt.Sprint("case ", seed), cfg, session.NewProbe(cfg), seen}).skips
+	for i := range c.log {
+		for _, d := range []*driver{eager, lazy} {
+			if err := d.read(&c.log[i], c.applied[c.log[i].Seq]); err != nil {
+				t.Fatalf("case %d: %v", seed, err)
+			}
+		}
+	}
+	if !reflect.DeepEqual(eager.transitions, lazy.transitions) || !reflect.DeepEqual(eager.heldOut, lazy.heldOut) {
+		t.Errorf("case %d: the transitions differ\n%s", seed, c)
 	}
 }

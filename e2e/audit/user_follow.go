@@ -1,0 +1,51 @@
+package audit
+
+import (
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// followed returns the audience that a definition follows. It does not use the engine's
+// [audience.Definition.Followed], which it has to check.
+func followed(d *audience.Definition) (original membership.AudienceKey, follows bool) {
+	if !d.Follow {
+		return "", false
+	}
+	required := requiredMemberships(d.When)
+	if len(required) == 0 {
+		return "", false
+	}
+	return required[0], true
+}
+
+// requiredMemberships lists the audiences whose membership a condition requires, alone or within all.
+func requiredMemberships(c audience.Condition) (keys []membership.AudienceKey) {
+	switch c := c.(type) {
+	case *audience.Membership:
+		if !c.NotMember {
+			keys = append(keys, c.Audience)
+		}
+	case *audience.Group:
+		if c.Kind == audience.All {
+			for _, member := range c.Of {
+				keys = append(keys, requiredMemberships(member)...)
+			}
+		}
+	}
+	return keys
+}
+
+// suspended reports whether a definition counts as paused because of the audience that it follows.
+func (f *ruleSet) suspended(d *audience.Definition) bool {
+	original, follows := followed(d)
+	return follows && (!f.active(original) || f.defs[original].Status == audience.Shadow)
+}
+
+// followWait is called when an audience's condition has turned true. If an entry into the audience that it follows
+// has done that, it takes the cause of that entry's wait.
+func (k *keyAudit) followWait(a *lifecycle, d *audience.Definition) {
+	original, follows := followed(d)
+	if wait, entered := k.endedWaits[original]; follows && entered {
+		a.waitCause, a.interrupted = wait, 0
+	}
+}

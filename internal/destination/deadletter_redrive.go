@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,75 +23,27 @@ const (
 	// redriveFailuresMax is how many dead letters may fail, without a success,
 	// before a redrive gives up.
 	redriveFailuresMax = 10_000
-	// triedMax bounds the sequences that RedriveAll passes to a round, so that they fit a request.
-	triedMax = 50_000
 	// deadLetterAckWait is how long a fetched dead letter is kept from other callers.
 	deadLetterAckWait = 30 * time.Second
-	// quietRoundsMax is how many rounds in a row RedriveAll waits for workers, none of whom finishes.
-	quietRoundsMax = 3
 )
 
-// Redriven is the result of a redrive.
-type Redriven struct {
-	Sent      int          `json:"sent" doc:"Dead letters that the destination accepted."`
-	Skipped   map[Skip]int `json:"skipped,omitempty" doc:"Dead letters that were dropped without a request, by reason."`
-	Failed    int          `json:"failed" doc:"Dead letters that failed again. They remain."`
-	Untried   int          `json:"untried" doc:"Dead letters that were not reached, or have no result yet. They remain."`
-	Running   int          `json:"running,omitempty" doc:"Those of the untried that a group's workers are handling. Each is removed when its worker succeeds."`
-	LastError string       `json:"lastError,omitempty" doc:"The latest failure."`
-
-	// Err is the cause of LastError.
-	Err error `json:"-"`
-
-	// tried has the sequences of the transitions that this redrive attempted, and that failed.
-	tried []uint64
-}
-
-// RedriveRound is the response on [SubjectRedrive].
-type RedriveRound struct {
-	Redriven
-	Tried []uint64 `json:"tried,omitempty" doc:"The dead letters that this request attempted, and that failed."`
-}
-
-// Round returns the result with what a later round needs.
-func (r *Redriven) Round() *RedriveRound {
-	return &RedriveRound{Redriven: *r, Tried: r.tried[:min(len(r.tried), triedMax)]}
-}
-
-// Unsent returns the rest of a summary that begins with the number sent, such as
-// ", 1 skipped (1 superseded), 2 failed again".
-func (r *Redriven) Unsent() string {
-	var reasons []string
-	skipped := 0
-	for _, reason := range Skips() {
-		if n := r.Skipped[reason]; n > 0 {
-			reasons, skipped = append(reasons, fmt.Sprintf("%d %s", n, reason)), skipped+n
-		}
-	}
-	text := ""
-	if skipped > 0 {
-		text += fmt.Sprintf(", %d skipped (%s)", skipped, strings.Join(reasons, ", "))
-	}
-	if r.Failed > 0 {
-		text += fmt.Sprintf(", %d failed again", r.Failed)
-	}
-	if r.Running > 0 {
-		text += fmt.Sprintf(", %d still running", r.Running)
-	}
-	if r.Untried > r.Running {
-		text += fmt.Sprintf(", %d not tried", r.Untried-r.Running)
-	}
-	return text
-}
-
-// deadLetter is the server's advisory about a terminated delivery.
+// deadLetter is the server's advisory about a terminated delivery. It has none of the user's data (rule 39a).
 type deadLetter struct {
 	Seq    uint64 `json:"stream_seq"`
 	Reason string `json:"reason"`
 }
 
-// redrive is one pass over the dead letters.
+// redrive is one pass over the dead letters. It needs no pin, so a term may deliver meanwhile, and the redrive must
+// undo none of that (rule 39 of docs/internals/protocol.md):
+//
+//  1. feed fetches a chunk of dead letters, and load reads the transition of each again.
+//  2. The redrive's own scheduler attempts each once, unless the filter finds it superseded.
+//  3. settle removes the dead letters that were sent or skipped, and corrects what a request may have overwritten.
+//  4. After the last chunk, releaseUnsettled leaves the others to a later redrive.
+//
+// deadletter_rounds.go repeats such passes, and deadletter_redrive_group.go runs one for a worker group.
 type redrive struct {
+	// These do not change once it runs.
 	*Engine
 	letters   jetstream.Consumer
 	scheduler *scheduler
@@ -100,11 +51,12 @@ type redrive struct {
 	idle      chan struct{} // has a value when open falls to 0
 	tried     []uint64      // the sequences that failed in earlier rounds, sorted
 
+	// mu guards the fields below, and is taken before the scheduler's. Between two chunks no request is in flight, so
+	// feed then reads result and sets open without it.
 	mu     sync.Mutex
 	result Redriven
-	open   int
-	// unsettled has the reply subjects of the dead letters that were fetched and
-	// remain, by the sequence of their transition.
+	open   int // the deliveries that the scheduler has and has not settled, corrections included
+	// unsettled has the reply subjects of the dead letters that were fetched and remain, by their transition's sequence.
 	unsettled map[uint64]string
 }
 
@@ -133,7 +85,8 @@ func (e *Engine) newRedrive(ctx context.Context, tried []uint64) (*redrive, erro
 	if err := r.readMetadata(ctx); err != nil {
 		return nil, err
 	}
-	r.result.Skipped, r.result.Untried = make(map[Skip]int), int(info.NumPending)+info.NumAckPending
+	r.result.Skipped = make(map[Skip]int)
+	r.result.Untried = int(info.NumPending) + info.NumAckPending
 	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
 	r.scheduler.redrive = true
 	r.scheduler.spacer.interval = 0 // a correction that waited would be lost at the end of the round
@@ -142,13 +95,23 @@ func (e *Engine) newRedrive(ctx context.Context, tried []uint64) (*redrive, erro
 
 // run attempts the dead letters until ctx ends, and then releases those that remain.
 func (r *redrive) run(ctx context.Context) error {
-	defer r.outcomes.start(ctx)()
+	stopOutcomes := r.outcomes.start(ctx)
+	defer stopOutcomes()
 	running, stop := context.WithCancel(ctx)
 	var scheduling sync.WaitGroup
 	scheduling.Go(func() { r.scheduler.run(running) })
 	err := r.feed(ctx)
 	stop()
 	scheduling.Wait()
+	r.releaseUnsettled()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// releaseUnsettled lets the next caller fetch the dead letters that remain.
+func (r *redrive) releaseUnsettled() {
 	r.mu.Lock()
 	for _, reply := range r.unsettled {
 		_ = r.nc.Publish(reply, []byte("-NAK")) // if lost, the ack wait releases it
@@ -156,10 +119,6 @@ func (r *redrive) run(ctx context.Context) error {
 	clear(r.unsettled)
 	r.mu.Unlock()
 	_ = r.nc.FlushTimeout(callTimeout)
-	if ctx.Err() != nil {
-		return nil
-	}
-	return err
 }
 
 // deadLetters returns the consumer of the dead letters. Acknowledging one removes it.
@@ -183,7 +142,8 @@ func (r *redrive) readMetadata(ctx context.Context) error {
 	consumer, err := r.js.Consumer(ctx, subject.StreamTransitions, r.durable)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("read the destination's position: %w", err)
 	}
 	r.readSwitch(consumer.CachedInfo())
@@ -193,25 +153,16 @@ func (r *redrive) readMetadata(ctx context.Context) error {
 
 // feed passes the dead letters to the scheduler, a chunk at a time.
 func (r *redrive) feed(ctx context.Context) error {
-	// Between chunks no request is in flight, so the result needs no lock.
-	for r.result.Untried > 0 && (r.result.Sent > 0 || len(r.result.tried) < redriveFailuresMax) {
-		batch, err := r.letters.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
+	for r.result.Untried > 0 && !r.onlyFails() {
+		chunk, fetched, err := r.fetchChunk(ctx)
 		if err != nil {
-			return fmt.Errorf("read the dead letters: %w", err)
-		}
-		var chunk []*delivery
-		fetched := 0
-		for m := range batch.Messages() {
-			fetched++
-			d, failed := r.load(ctx, m)
-			if err = cmp.Or(err, failed); d != nil {
-				chunk = append(chunk, d)
-			}
-		}
-		if err = cmp.Or(err, batch.Error()); err != nil || fetched == 0 { // the rest is with another caller
 			return err
 		}
-		if r.open = len(chunk); r.open == 0 {
+		if fetched == 0 {
+			return nil // the rest is with another caller
+		}
+		r.open = len(chunk)
+		if r.open == 0 {
 			continue
 		}
 		r.scheduler.add(chunk...)
@@ -224,7 +175,29 @@ func (r *redrive) feed(ctx context.Context) error {
 	return nil
 }
 
-// load returns a dead letter's delivery, or nil if it needs none.
+func (r *redrive) onlyFails() bool {
+	return r.result.Sent == 0 && len(r.result.tried) >= redriveFailuresMax
+}
+
+// fetchChunk fetches the next dead letters, and returns the deliveries of those that need an attempt.
+func (r *redrive) fetchChunk(ctx context.Context) (chunk []*delivery, fetched int, err error) {
+	batch, err := r.letters.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the dead letters: %w", err)
+	}
+	for m := range batch.Messages() { // also after an error, so that the others are released
+		fetched++
+		d, failed := r.load(ctx, m)
+		err = cmp.Or(err, failed)
+		if d != nil {
+			chunk = append(chunk, d)
+		}
+	}
+	return chunk, fetched, cmp.Or(err, batch.Error())
+}
+
+// load reads a dead letter's transition again, and returns a delivery that is sent only if it is still current
+// (rule 39a). It returns nil if no attempt is needed.
 func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) {
 	var letter deadLetter
 	if err := json.Unmarshal(m.Data(), &letter); err != nil {
@@ -234,19 +207,27 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 	if !r.take(letter.Seq, d.reply) {
 		return nil, nil // it has had its attempt
 	}
-	var err error
-	if d.record, err = r.filter.read(ctx, query{Seq: letter.Seq}); err != nil {
+	transition, err := r.filter.read(ctx, query{Seq: letter.Seq})
+	if err != nil {
 		return nil, err
 	}
-	skip := SkipSuperseded // displaced by later transitions, or erased
-	if d.record == nil {
-		d.record = &record{seq: letter.Seq}
-	} else if skip = r.filter.onArrival(d.record); skip == "" {
-		return d, nil
-	} else if skip == skipIgnored {
-		skip = SkipLeft
+	d.record = cmp.Or(transition, &record{seq: letter.Seq})
+	if skip := r.reasonToSkip(transition); skip != "" {
+		return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
 	}
-	return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
+	return d, nil
+}
+
+// reasonToSkip makes the checks that need no further read. The transition is nil if it is no longer stored.
+func (r *redrive) reasonToSkip(transition *record) Skip {
+	if transition == nil {
+		return SkipSuperseded // displaced by later transitions, or erased
+	}
+	skip := r.filter.onArrival(transition)
+	if skip == skipIgnored {
+		return SkipLeft // every dead letter is counted
+	}
+	return skip
 }
 
 // take notes a fetched dead letter, and reports whether it is untried. One that has failed in this round is fetched
@@ -258,7 +239,7 @@ func (r *redrive) take(seq uint64, reply string) bool {
 		return false
 	}
 	r.unsettled[seq] = reply
-	if _, tried := slices.BinarySearch(r.tried, seq); tried {
+	if _, tried := slices.BinarySearch(r.tried, seq); tried { // rule 39d
 		r.result.Untried--
 		r.result.Failed++
 		return false
@@ -266,46 +247,69 @@ func (r *redrive) take(seq uint64, reply string) bool {
 	return true
 }
 
+// settle receives the outcomes of a request from the scheduler, and wakes feed after a chunk's last.
 func (r *redrive) settle(ctx context.Context, outcomes []outcome) {
 	err := r.count(ctx, outcomes)
-	var corrections []*delivery
-	// A trigger has no order to keep, and a group's user has one job at a time.
-	overtakable := r.cfg.Destination.Mode != preset.Trigger && !r.cfg.group()
-	for _, o := range outcomes {
-		if o.skip != "" || o.failure != "" || !overtakable {
-			continue
-		}
-		// The running engine may have delivered a later transition while this one
-		// was in flight. Sending the last one again restores the order.
-		last, failed := r.filter.read(ctx, query{Last: o.subject})
-		if err = errors.Join(err, failed); last != nil && last.seq != o.seq {
-			corrections = append(corrections, &delivery{record: last})
-		}
-	}
+	corrections, failed := r.corrections(ctx, outcomes)
+	err = errors.Join(err, failed)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil {
-		r.result.LastError, r.result.Err = err.Error(), err
+		r.result.LastError = err.Error()
+		r.result.Err = err
 	}
 	r.scheduler.add(corrections...)
-	if r.open += len(corrections) - len(outcomes); r.open == 0 {
+	r.open += len(corrections) - len(outcomes)
+	if r.open == 0 {
 		r.idle <- struct{}{}
 	}
 }
 
-// count adds outcomes to the result, and removes the dead letters that did not fail.
-func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
-	r.outcomes.add(outcomes...)
-	var done []outcome
-	r.mu.Lock()
+// corrections returns the last transition of each membership that has changed during its request. A term may have
+// delivered that one first, so sending it again restores the order (rule 39b).
+func (r *redrive) corrections(ctx context.Context, outcomes []outcome) (corrections []*delivery, err error) {
+	if r.cfg.Destination.Mode == preset.Trigger || r.cfg.group() {
+		return nil, nil // a trigger has no order to keep, and a group's user has one job at a time
+	}
 	for _, o := range outcomes {
-		if o.failure != "" {
-			r.result.LastError, r.result.Err = o.failure, cmp.Or(o.err, errors.New(o.failure))
-		}
-		if o.reply == "" { // a correction
+		delivered := o.skip == "" && o.failure == ""
+		if !delivered {
 			continue
 		}
-		switch r.result.Untried--; {
+		last, failed := r.filter.read(ctx, query{Last: o.subject})
+		err = errors.Join(err, failed)
+		if last != nil && last.seq != o.seq {
+			corrections = append(corrections, &delivery{record: last})
+		}
+	}
+	return corrections, err
+}
+
+// count records outcomes, and removes the dead letters that did not fail.
+func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
+	r.outcomes.add(outcomes...)
+	done := r.addToResult(outcomes)
+	if len(done) == 0 {
+		return nil
+	}
+	return r.acknowledge(ctx, done)
+}
+
+// addToResult returns the outcomes whose dead letters were sent or skipped.
+func (r *redrive) addToResult(outcomes []outcome) (done []outcome) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, o := range outcomes {
+		if o.failure != "" {
+			r.result.LastError = o.failure
+			r.result.Err = cmp.Or(o.err, errors.New(o.failure))
+		}
+		if o.reply == "" {
+			continue // a correction has no dead letter
+		}
+		r.result.Untried--
+		switch {
 		case o.failure != "":
 			r.result.Failed++
 			r.result.tried = append(r.result.tried, o.seq)
@@ -318,48 +322,5 @@ func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 		delete(r.unsettled, o.seq)
 		done = append(done, o)
 	}
-	r.mu.Unlock()
-	if len(done) == 0 {
-		return nil
-	}
-	return r.acknowledge(ctx, done)
-}
-
-// RedriveAll repeats a redrive while it makes progress, and for a while longer if workers are handling dead letters.
-// Each round gets the dead letters that have failed in the earlier ones. With an error it returns the totals so far,
-// if any.
-func RedriveAll(redrive func(tried []uint64) (*RedriveRound, error)) (total *Redriven, err error) {
-	var tried []uint64
-	for quiet := 0; ; {
-		round, err := redrive(tried)
-		if err != nil {
-			return total, err
-		}
-		if total == nil {
-			total = &Redriven{Skipped: map[Skip]int{}}
-		}
-		settled := round.Sent
-		for reason, n := range round.Skipped {
-			total.Skipped[reason] += n
-			settled += n
-		}
-		// Each round counts all that remain, so only the last one's counts hold.
-		total.Sent, total.Failed, total.Untried = total.Sent+round.Sent, round.Failed, round.Untried
-		total.Running = round.Running
-		total.LastError = cmp.Or(round.LastError, total.LastError)
-		quiet++
-		if settled > 0 {
-			quiet = 0
-		}
-		awaitsWorkers := round.Running > 0 && quiet < quietRoundsMax
-		before := len(tried)
-		tried = append(tried, round.Tried...)
-		slices.Sort(tried)
-		tried = slices.Compact(tried) // a group's rounds may continue one redrive
-		stalled := settled == 0 && len(tried) == before && !awaitsWorkers
-		onlyFails := total.Sent == 0 && len(tried) >= redriveFailuresMax
-		if round.Untried == 0 || stalled || onlyFails || len(tried) >= triedMax {
-			return total, nil
-		}
-	}
+	return done
 }

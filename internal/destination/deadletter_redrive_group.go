@@ -12,7 +12,7 @@ import (
 )
 
 // A worker's job may take longer than a call of Redrive. A group's redrive therefore runs in the background. It begins
-// jobs only during a call, lasts until they have ended, and the next call continues it.
+// jobs only during a call, lasts until they have ended, and the next call continues it (rule 39c).
 
 const (
 	// redriveKeptFor is how long the counts of a redrive that ended between two calls wait for the second.
@@ -28,7 +28,7 @@ type groupRedrive struct {
 	attended atomic.Bool // a call is waiting for it
 	// elsewhere counts the jobs of other nodes' redrives when this one began.
 	elsewhere int
-	reported  Redriven // as of the last call
+	reported  Redriven // as of the last call; [groupJobs.redriving] guards it
 
 	done    chan struct{}
 	err     error // set before done is closed, as is endedAt
@@ -42,9 +42,10 @@ func (s *Service) redriveGroup(ctx context.Context, e *Engine, tried []uint64) (
 	case g.redriving <- struct{}{}:
 		defer func() { <-g.redriving }()
 	case <-ctx.Done():
-		return Redriven{}, control.Refusef(control.CodeInvalid, "another redrive of %s is running: try again later", e.cfg.Destination.Name)
+		return Redriven{}, control.Refusef(control.CodeInvalid,
+			"another redrive of %s is running: try again later", e.cfg.Destination.Name)
 	}
-	if r := g.redrive; r == nil || r.ended() && time.Since(r.endedAt) > redriveKeptFor {
+	if g.redrive == nil || g.redrive.expired() {
 		started, err := s.startRedrive(ctx, e, tried)
 		if err != nil {
 			return Redriven{}, err
@@ -60,10 +61,13 @@ func (s *Service) redriveGroup(ctx context.Context, e *Engine, tried []uint64) (
 	return r.report(), r.err
 }
 
+// startRedrive claims the group, so that another node's term must claim it again, and learns of the redrive's jobs
+// (rule 39c). After such a claim, the redrive begins no more.
 func (s *Service) startRedrive(ctx context.Context, e *Engine, tried []uint64) (*groupRedrive, error) {
 	c := s.awaitClaim(ctx, &e.cfg)
 	if c == nil {
-		return nil, control.Refusef(control.CodeInvalid, "the node is stopping, or cannot reach the others: redrive %s again", e.cfg.Destination.Name)
+		return nil, control.Refusef(control.CodeInvalid,
+			"the node is stopping, or cannot reach the others: redrive %s again", e.cfg.Destination.Name)
 	}
 	opened, err := e.newRedrive(ctx, tried)
 	if err != nil {
@@ -112,6 +116,9 @@ func (r *groupRedrive) ended() bool {
 		return false
 	}
 }
+
+// expired reports whether the redrive ended too long ago for a call to be its next round.
+func (r *groupRedrive) expired() bool { return r.ended() && time.Since(r.endedAt) > redriveKeptFor }
 
 // attend lets the redrive begin jobs until ctx ends, and then gives the running ones stopGrace.
 func (r *groupRedrive) attend(ctx context.Context) {

@@ -2,206 +2,47 @@ package destination
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/destination/workers"
 )
 
-// A group's term may begin while jobs of earlier terms run, on this node or on another.
+// A group's term may begin while jobs of earlier terms run, on this node or on another. It must neither repeat nor
+// overtake them (rule 36 of docs/internals/protocol.md):
 //
-//  1. Before it hands anything out, the term claims the group. Every other node then stops beginning jobs, so that
-//     none begins after its response. It responds with its running jobs, and with the settled ones among the term's
-//     transitions. If two claims cross, both nodes stop, and the one with the pin claims again.
-//  2. The term holds back the users of the running jobs, and no others.
-//  3. A job's node stores its outcome, because there may be no next term. The term asks for the result, counts it, and
-//     continues with the user's next transition.
-//  4. A node that is silent for silenceMax counts as dead, and its jobs are repeated.
-//  5. A stopping node offers its long jobs. The term adopts them and says so, and the node then leaves them to it. If a
-//     job has ended there first, that result counts.
+//  1. claimTerm stops the other nodes from beginning jobs, and learns of the running ones.
+//  2. holdBack makes the users of those jobs wait. All other users continue.
+//  3. follow asks each job's node about it, and advance acts on the response.
+//
+// What becomes of a job depends on its node:
+//
+//   - It has only lost the pin. The job ends there, and that node acknowledges the transition. The term learns the
+//     result, and continues with the retry or with the user's next transition.
+//   - It stops. [Service.FinishWork] waits for the job, and then offers it. The term adopts it, the node transfers it,
+//     and the job continues here with the same worker.
+//   - It dies. If that was before the claim, the term never learns of the job. Otherwise it stops waiting after
+//     silenceMax. Either way, it hands the transition out again.
+//
+// group_peers.go has the messages, and the side of the node that responds.
 
 const (
-	subjectJobs = "usher.destinations.jobs"
-	// gatherMin is the time for a node that is rejoining the cluster, and therefore not awaited, to respond too.
-	gatherMin  = 25 * time.Millisecond
-	gatherMax  = time.Second
+	// silenceMax is how long a node may be silent before it counts as dead (rule 36d).
 	silenceMax = pinTimeout
 	// followEvery is how often a term asks for the results of earlier jobs.
 	followEvery = 100 * time.Millisecond
-	// unreadMax bounds the responses that wait to be decoded.
-	unreadMax = 256
 )
 
-// jobsRequest is the request on subjectJobs.
-type jobsRequest struct {
-	Service string `json:"service"` // the sender's
-	Group   string `json:"group"`   // a generation
-	// Claim is the consumer of a term or redrive that begins, or empty.
-	Claim string `json:"claim,omitempty"`
-	// Sequences are the transitions whose results are wanted.
-	Sequences []uint64 `json:"sequences,omitempty"`
-	// Name is the group's, if offers are wanted. Adopted has the accepted ones.
-	Name    string   `json:"name,omitempty"`
-	Adopted []string `json:"adopted,omitempty"`
-}
-
-// jobsResponse is one node's response.
-type jobsResponse struct {
-	Service string               `json:"service"`
-	Node    string               `json:"node,omitempty"` // its ID in the cluster
-	Running []runningJob         `json:"running,omitempty"`
-	Results map[uint64]jobResult `json:"results,omitempty"`
-	// Counts are those of its last term on the claimed consumer, which it may not have stored.
-	Counts *Counts `json:"counts,omitempty"`
-	// Offers has the subjects of a stopping node's acknowledgements, by sequence. Transferred has those of the
-	// request's Adopted that it has left to the sender.
-	Offers      map[uint64]string `json:"offers,omitempty"`
-	Transferred []string          `json:"transferred,omitempty"`
-}
-
-// jobsResponses are by service.
-type jobsResponses map[string]*jobsResponse
-
-// describe returns the node's part of a response.
-func (g *groupJobs) describe(request *jobsRequest, toPeer bool) *jobsResponse {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	response := &jobsResponse{Results: make(map[uint64]jobResult)}
-	for _, j := range g.running {
-		response.Running = append(response.Running, j.runningJob)
-	}
-	for _, seq := range request.Sequences {
-		// A whole window of failed attempts would not fit the response to a claim.
-		if result, ok := g.results[seq]; ok && (result.Settled || request.Claim == "") {
-			response.Results[seq] = result
-		}
-	}
-	if g.tally != nil && request.Claim == g.consumer {
-		response.Counts = new(g.tally.snapshot())
-	}
-	if toPeer {
-		g.unread = false
-	}
-	return response
-}
-
-// describeJobs returns this node's response, after it has obeyed another's claim.
-func (s *Service) describeJobs(request *jobsRequest) *jobsResponse {
-	response, fromPeer := new(jobsResponse), request.Service != s.id
-	if g := s.jobs.all()[request.Group]; g != nil {
-		if fromPeer && request.Claim != "" {
-			g.stepDown()
-		}
-		response = g.describe(request, fromPeer)
-	}
-	if fromPeer && request.Name != "" && s.jobs.offering.Load() {
-		response.Transferred = slices.DeleteFunc(request.Adopted, func(ack string) bool { return !s.hub.Transfer(ack) })
-		response.Offers = s.hub.Attempts(request.Name)
-	}
-	response.Service, response.Node = s.id, s.self()
-	return response
-}
-
-func (s *Service) respondWithJobs(m *nats.Msg) {
-	request := new(jobsRequest)
-	if json.Unmarshal(m.Data, request) != nil || request.Service == s.id {
-		return
-	}
-	body, _ := json.Marshal(s.describeJobs(request)) // it has no value that can fail
-	_ = m.Respond(body)                              // if lost, the request is repeated
-}
-
-// gatherJobs collects the nodes' responses, its own included, until they are enough or gatherMax has passed.
-func (s *Service) gatherJobs(ctx context.Context, request jobsRequest, enough func(jobsResponses) bool) (jobsResponses, error) {
-	nc := s.conn.NATS()
-	arrived := make(chan *nats.Msg, unreadMax)
-	inbox, err := nc.ChanSubscribe(nc.NewInbox(), arrived)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = inbox.Unsubscribe() }() // it fails only on a closed connection
-	request.Service = s.id
-	body, _ := json.Marshal(request) // it has no value that can fail
-	if err := nc.PublishRequest(subjectJobs, inbox.Subject, body); err != nil {
-		return nil, err
-	}
-	sent := time.Now()
-	responses := jobsResponses{s.id: s.describeJobs(&request)}
-	for waiting := true; waiting; {
-		limit := gatherMax
-		if enough(responses) {
-			limit = gatherMin
-		}
-		select {
-		case m := <-arrived:
-			if response := new(jobsResponse); json.Unmarshal(m.Data, response) == nil {
-				responses[response.Service] = response
-			}
-		case <-time.After(time.Until(sent.Add(limit))):
-			waiting = len(arrived) > 0
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	if !nc.IsConnected() {
-		return nil, nats.ErrDisconnected
-	}
-	return responses, nil
-}
-
-// claim is the result of claiming a group.
+// claim is the result of claiming a group. It does not change.
 type claim struct {
-	tenure    context.Context // see [groupJobs.tenure]
-	responses jobsResponses
+	tenure    context.Context // ends at another node's claim; see [groupJobs.tenure]
+	responses jobsResponses   // of this node, and of every other that is alive
 }
 
-// claimGroup stops the other nodes from beginning jobs, and returns theirs. It returns nil, to be called again, if
-// a node has not responded and silenceMax has not passed since the first call.
-func (s *Service) claimGroup(ctx context.Context, cfg *Config, held []uint64, first time.Time) *claim {
-	tenure := s.jobs.of(cfg.generation()).currentTenure()
-	if tenure.Err() != nil {
-		return nil
-	}
-	request := jobsRequest{Group: cfg.generation(), Claim: cfg.durable(), Sequences: held}
-	responses, err := s.gatherJobs(ctx, request, s.allResponded)
-	if err != nil || tenure.Err() != nil {
-		return nil
-	}
-	if !s.allResponded(responses) && time.Since(first) < silenceMax {
-		return nil
-	}
-	return &claim{tenure: tenure, responses: responses}
-}
-
-// allResponded reports whether every node of the cluster has. A node that is rejoining does not know them.
-func (s *Service) allResponded(responses jobsResponses) bool {
-	missing := s.peers()
-	if len(missing) == 0 {
-		return false
-	}
-	for _, r := range responses {
-		missing = slices.DeleteFunc(missing, func(node string) bool { return node == r.Node })
-	}
-	return len(missing) == 0
-}
-
-// counts returns the furthest of the stored counts and the nodes' own.
-func (c *claim) counts(stored Counts) Counts {
-	progress := func(c *Counts) uint64 { return c.Delivered + c.DeadLettered + c.Failures + c.SkippedTotal() }
-	for _, r := range c.responses {
-		if r.Counts != nil && progress(r.Counts) > progress(&stored) {
-			stored = *r.Counts
-		}
-	}
-	return stored
-}
-
-// claimTerm claims the group for a term that has collected its transitions, and drops those that a job has settled.
+// claimTerm claims the group for a term that has collected its transitions, and drops those that a job has settled
+// (rule 36b). If it leaves t.claim nil, the next poll calls it again.
 func (s *subscription) claimTerm(ctx context.Context, t *term) {
 	s.mu.Lock()
 	held := slices.Collect(maps.Keys(t.held))
@@ -224,6 +65,39 @@ func (s *subscription) claimTerm(ctx context.Context, t *term) {
 	}
 }
 
+// claimGroup stops the other nodes from beginning jobs, and returns theirs. It returns nil, to be called again, if
+// a node has not responded and silenceMax has not passed since the first call.
+func (s *Service) claimGroup(ctx context.Context, cfg *Config, held []uint64, first time.Time) *claim {
+	tenure := s.jobs.of(cfg.generation()).currentTenure()
+	if tenure.Err() != nil {
+		return nil
+	}
+	request := jobsRequest{Group: cfg.generation(), Claim: cfg.durable(), Sequences: held}
+	responses, err := s.gatherJobs(ctx, request, s.allResponded)
+	if err != nil {
+		return nil
+	}
+	if tenure.Err() != nil {
+		return nil // another node's claim has crossed this one (rule 36b), or this node stops
+	}
+	awaitsNode := !s.allResponded(responses) && time.Since(first) < silenceMax // rule 36d
+	if awaitsNode {
+		return nil
+	}
+	return &claim{tenure: tenure, responses: responses}
+}
+
+// counts returns the furthest of the stored counts and the nodes' own.
+func (c *claim) counts(stored Counts) Counts {
+	progress := func(c *Counts) uint64 { return c.Delivered + c.DeadLettered + c.Failures + c.SkippedTotal() }
+	for _, r := range c.responses {
+		if r.Counts != nil && progress(r.Counts) > progress(&stored) {
+			stored = *r.Counts
+		}
+	}
+	return stored
+}
+
 // dropSettled removes a transition that an earlier job has settled. It repeats the acknowledgement, which the job's
 // node may still be retrying, but leaves a dead letter to that node. The caller holds s.mu.
 func (s *subscription) dropSettled(t *term, seq uint64, result jobResult) {
@@ -234,77 +108,113 @@ func (s *subscription) dropSettled(t *term, seq uint64, result jobResult) {
 	s.settled[seq] = time.Now()
 }
 
-// earlierJob is a job that ran when the term began.
+// earlierJob is a job that ran when the term began. Only the goroutine of follow uses it, so it has no lock.
 type earlierJob struct {
 	runningJob
-	service string
+	service string    // of its node
 	heard   time.Time // when its node last responded, or could not have
-	// place stands first in the user's lane until the job has ended.
+	// place precedes the user's transitions in their lane, until apply removes it.
 	place *delivery
-	// adopted is set once the term has accepted the job from its stopping node.
+	// adopted is set while this node, too, receives the worker's acknowledgements. It is either cancelled or passed to
+	// the scheduler.
 	adopted *workers.Adopted
 }
 
-// holdBack keeps a new scheduler from the users whose jobs run, and returns those jobs.
+// holdBack keeps a new scheduler from the users whose jobs run (rule 36c), and returns those jobs.
 func (c *claim) holdBack(s *scheduler) (jobs []*earlierJob) {
 	for service, response := range c.responses {
 		for _, r := range response.Running {
-			jobs = append(jobs, &earlierJob{runningJob: r, service: service, heard: time.Now(), place: s.holdBack(r.Key)})
+			j := &earlierJob{runningJob: r, service: service, heard: time.Now()}
+			j.place = s.holdBack(r.Key)
+			jobs = append(jobs, j)
 		}
 	}
 	return jobs
 }
 
-// follow applies the results of earlier jobs, until all have ended or ctx has.
+// follow asks about earlier jobs, until all have left their nodes or ctx has ended.
 func (s *subscription) follow(ctx context.Context, t *term, jobs []*earlierJob) {
-	defer func() {
-		for _, j := range jobs {
-			j.cancelAdoption()
-		}
-	}()
 	for len(jobs) > 0 && retry.Sleep(ctx, followEvery) == nil {
-		request := jobsRequest{Group: s.cfg.generation(), Name: s.cfg.Destination.Name}
-		for _, j := range jobs {
-			request.Sequences = append(request.Sequences, j.Seq)
-			if j.adopted != nil {
-				request.Adopted = append(request.Adopted, j.adopted.Subject())
+		responses, err := s.askAbout(ctx, jobs)
+		if err != nil {
+			for _, j := range jobs {
+				j.heard = time.Now() // this node is the one that is cut off (rule 36d)
 			}
+			continue
 		}
-		responses, err := s.cfg.service.gatherJobs(ctx, request, func(responses jobsResponses) bool {
-			return !slices.ContainsFunc(jobs, func(j *earlierJob) bool { return responses[j.service] == nil })
-		})
-		jobs = slices.DeleteFunc(jobs, func(j *earlierJob) bool {
-			if err != nil { // this node is the one that is cut off
-				j.heard = time.Now()
-				return false
-			}
-			return s.advance(t, j, responses[j.service])
-		})
+		jobs = slices.DeleteFunc(jobs, func(j *earlierJob) bool { return s.advance(t, j, responses[j.service]) })
 	}
+	for _, j := range jobs {
+		j.cancelAdoption()
+	}
+}
+
+// askAbout asks the jobs' nodes for results and offers, and tells them which jobs this node has adopted.
+func (s *subscription) askAbout(ctx context.Context, jobs []*earlierJob) (jobsResponses, error) {
+	request := jobsRequest{Group: s.cfg.generation(), Name: s.cfg.Destination.Name}
+	for _, j := range jobs {
+		request.Sequences = append(request.Sequences, j.Seq)
+		if j.adopted != nil {
+			request.Adopted = append(request.Adopted, j.adopted.Subject())
+		}
+	}
+	noneMissing := func(responses jobsResponses) bool {
+		return !slices.ContainsFunc(jobs, func(j *earlierJob) bool { return responses[j.service] == nil })
+	}
+	return s.cfg.service.gatherJobs(ctx, request, noneMissing)
 }
 
 // advance applies a node's response, which is nil if it was silent, and reports whether the job has left that node.
 func (s *subscription) advance(t *term, j *earlierJob, response *jobsResponse) (left bool) {
 	result, ended := j.resultIn(response, time.Now())
+	transferred := j.transferredIn(response)
 	switch {
-	case j.adopted != nil && response != nil && slices.Contains(response.Transferred, j.adopted.Subject()):
-		result = jobResult{}
-	case !ended:
+	case !ended && !transferred:
+		// The job still runs there, and its user waits (rule 36c).
 		s.adoptIfOffered(j, response)
 		return false
+	case transferred:
+		// Its node stops, and has let go. The job continues here (rule 36e).
+		s.apply(t, j, jobResult{})
 	case response != nil:
+		// The job has ended there. That result counts, even if an adoption has begun (rule 36e).
 		j.cancelAdoption()
+		s.apply(t, j, result)
+	default:
+		// Its node has died. Unless the job is adopted already, its transition is handed out again (rule 36d).
+		s.apply(t, j, jobResult{})
 	}
-	s.apply(t, j, result)
 	return true
 }
 
-// adoptIfOffered leaves out a redrive's job, because its dead letter stays with its node.
+// resultIn reports whether the job has ended, by its node's response or by the lack of one. It updates j.heard.
+func (j *earlierJob) resultIn(response *jobsResponse, now time.Time) (result jobResult, ended bool) {
+	if response == nil {
+		dead := now.Sub(j.heard) > silenceMax
+		return jobResult{}, dead
+	}
+	j.heard = now
+	running := slices.Contains(response.Running, j.runningJob)
+	return response.Results[j.Seq], !running
+}
+
+// transferredIn reports whether the job's node has confirmed its adoption.
+func (j *earlierJob) transferredIn(response *jobsResponse) bool {
+	return j.adopted != nil && response != nil && slices.Contains(response.Transferred, j.adopted.Subject())
+}
+
+// adoptIfOffered subscribes to the acknowledgements of a stopping node's job. Only the next request tells that node,
+// so one of the two receives them at any time (rule 36e).
 func (s *subscription) adoptIfOffered(j *earlierJob, response *jobsResponse) {
-	if response == nil || response.Offers[j.Seq] == "" || j.adopted != nil || j.Redrive {
+	offered := response != nil && response.Offers[j.Seq] != ""
+	if !offered || j.adopted != nil {
 		return
 	}
-	j.adopted, _ = s.cfg.Sender.(*workers.Sender).Adopt(response.Offers[j.Seq]) // after a failure, the next offer repeats it
+	if j.Redrive {
+		return // its dead letter stays with its node
+	}
+	sender := s.cfg.Sender.(*workers.Sender)
+	j.adopted, _ = sender.Adopt(response.Offers[j.Seq]) // after a failure, the next offer repeats it
 }
 
 func (j *earlierJob) cancelAdoption() {
@@ -314,16 +224,8 @@ func (j *earlierJob) cancelAdoption() {
 	}
 }
 
-// resultIn reports whether the job has ended, by its node's response or by the lack of one.
-func (j *earlierJob) resultIn(response *jobsResponse, now time.Time) (result jobResult, ended bool) {
-	if response == nil {
-		return jobResult{}, now.Sub(j.heard) > silenceMax
-	}
-	j.heard = now
-	return response.Results[j.Seq], !slices.Contains(response.Running, j.runningJob)
-}
-
-// apply ends an earlier job in the term, or continues it there if it is adopted.
+// apply ends the term's wait for a job that has left its node. An adopted job continues here. For any other, the
+// result decides whether the user's lane goes on with the same transition or with the next.
 func (s *subscription) apply(t *term, j *earlierJob, result jobResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -331,11 +233,13 @@ func (s *subscription) apply(t *term, j *earlierJob, result jobResult) {
 		j.cancelAdoption()
 		return
 	}
-	if j.adopted != nil && t.scheduler.continueJob(j.place, j.Seq, j.adopted) {
-		return
+	if j.adopted != nil {
+		if t.scheduler.continueJob(j.place, j.Seq, j.adopted) {
+			return
+		}
+		j.cancelAdoption()
 	}
-	j.cancelAdoption()
-	if result.Settled && !j.Redrive {
+	if result.Settled && !j.Redrive { // a redrive counts its own jobs, whose transitions no term holds
 		t.scheduler.tally.settle([]outcome{{delivery: j.place, skip: result.Skip, failure: result.Failure}})
 		s.dropSettled(t, j.Seq, result)
 	}

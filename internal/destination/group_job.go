@@ -12,8 +12,16 @@ import (
 )
 
 // A job is one attempt at a group's transition, from its checks to the worker's acknowledgement. It belongs to the
-// node and not to a term, so it continues when the pin moves or the group is edited. group_handover.go tells the next
-// term about it.
+// node and not to a term (rule 36a of docs/internals/protocol.md). Between begin and end, this can happen to it:
+//
+//   - The pin moves, or the group is edited. The job continues. Another node's claim calls stepDown, which only keeps
+//     further jobs from beginning.
+//   - The node stops. FinishWork waits for the job, then offers it to the next term, and at last takes it back.
+//   - The group is paused or deleted. takeBackAll gives the job 30 seconds.
+//   - The node dies. Nothing here is stored, so the transition is still unacknowledged, and is handed out again.
+//
+// To take a job back is to stop waiting for its worker, whose acknowledgement is then refused.
+// group_handover.go has the next term's side.
 
 const (
 	// takeBackAfter is how long jobs may continue after a pause, a deletion or the start of their node's shutdown.
@@ -29,45 +37,49 @@ const (
 
 // nodeJobs holds a node's jobs, of all groups.
 type nodeJobs struct {
-	// open ends when the node begins to stop.
+	// open ends when the node begins to stop. Every tenure derives from it, so no job begins afterwards.
 	open  context.Context
 	close context.CancelFunc
-	// alive ends when the node takes back all jobs.
+	// alive ends when the node takes back all jobs. Every job's context derives from it.
 	alive   context.Context
 	abandon context.CancelFunc
 	// offering is set once a stopping node lets another adopt its jobs.
 	offering atomic.Bool
 	// unsettled counts the jobs that run, or whose outcome is being stored.
 	unsettled atomic.Int64
-	// background has the schedulers that wait for their last jobs, and the redrives.
+	// background has the schedulers that wait for their last jobs, and the redrives. It grows only while open lasts.
 	background sync.WaitGroup
 
+	// mu guards groups, and orders spawn and stop. It is taken before a group's mutex.
 	mu     sync.Mutex
 	groups map[string]*groupJobs // by [Config.generation]
 }
 
-// groupJobs holds a node's jobs of one group. A user has at most one.
+// groupJobs holds a node's jobs of one group. The node's terms and redrives share it.
 type groupJobs struct {
 	node *nodeJobs
-	// redriving has a value while a caller uses redrive.
+	// redriving is the lock of redrive: it has a value during a call of redriveGroup.
 	redriving chan struct{}
-	redrive   *groupRedrive
+	redrive   *groupRedrive // nil once a call has reported its end
 
+	// mu guards the fields below, and each job's limit.
 	mu      sync.Mutex
-	running map[usher.UserKey]*job
-	results map[uint64]jobResult // by stream sequence
-	unread  bool                 // a job has ended since another node last asked
-	// tenure ends when another node claims the group. Only a context that derives from it begins jobs.
+	running map[usher.UserKey]*job // a user has at most one
+	results map[uint64]jobResult   // of each transition's last job, by stream sequence; none while another runs
+	unread  bool                   // a job has ended since another node last asked
+	// tenure lasts until another node claims the group, or this one stops. Only a context that derives from it begins
+	// jobs. stepDown ends it with fence, and replaces both.
 	tenure context.Context
 	fence  context.CancelFunc
-	// tally is that of the node's last term, which was on this consumer.
+	// tally is that of the node's last term, which was on this consumer. It is nil before the first.
 	tally    *tally
 	consumer string
 }
 
+// job is a running job, as its own node knows it.
 type job struct {
 	runningJob
-	takeBack context.CancelFunc
+	takeBack context.CancelFunc // ends the job's context
 	// limit calls takeBack. It is nil unless the group hands out nothing more. The group's mutex guards it.
 	limit *time.Timer
 }
@@ -79,7 +91,7 @@ type runningJob struct {
 	Redrive bool          `json:"redrive,omitempty"`
 }
 
-// jobResult is how a job ended.
+// jobResult is how a job ended. With the zero value, its transition is handed out again at once.
 type jobResult struct {
 	// Settled is set if the transition needs no further attempt. Skip and Failure are then its outcome's.
 	Settled bool   `json:"settled,omitempty"`
@@ -89,7 +101,7 @@ type jobResult struct {
 	Attempts int           `json:"attempts,omitempty"`
 	Wait     time.Duration `json:"wait,omitempty"`
 
-	at time.Time
+	at time.Time // when it ended; known only to its node
 }
 
 func newNodeJobs() *nodeJobs {
@@ -105,8 +117,10 @@ func (n *nodeJobs) of(generation string) *groupJobs {
 	defer n.mu.Unlock()
 	if n.groups[generation] == nil {
 		g := &groupJobs{
-			node: n, redriving: make(chan struct{}, 1),
-			running: make(map[usher.UserKey]*job), results: make(map[uint64]jobResult),
+			node:      n,
+			redriving: make(chan struct{}, 1),
+			running:   make(map[usher.UserKey]*job),
+			results:   make(map[uint64]jobResult),
 		}
 		g.tenure, g.fence = context.WithCancel(n.open)
 		n.groups[generation] = g
@@ -121,7 +135,7 @@ func (n *nodeJobs) all() map[string]*groupJobs {
 	return maps.Clone(n.groups)
 }
 
-// remove forgets a deleted group, and ends its jobs after takeBackAfter.
+// remove forgets a deleted group, and ends its jobs after takeBackAfter (rule 40d).
 func (n *nodeJobs) remove(generation string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -151,34 +165,16 @@ func (n *nodeJobs) spawn(run func()) {
 	run()
 }
 
-// waitWhile returns once a condition is false, or ctx has ended.
-func waitWhile(ctx context.Context, pending func() bool) {
-	for pending() && retry.Sleep(ctx, 20*time.Millisecond) == nil {
-		continue
-	}
-}
-
-func (n *nodeJobs) busy() bool { return n.unsettled.Load() > 0 }
-
-func (n *nodeJobs) hasUnreadResults() bool {
-	for _, g := range n.all() {
-		g.mu.Lock()
-		unread := g.unread
-		g.mu.Unlock()
-		if unread {
-			return true
-		}
-	}
-	return false
-}
-
-// begin starts a job, and returns a context that ends if it is taken back. It returns false if the user has one, or
-// if term has ended.
+// begin starts a job, and returns a context that ends if it is taken back, but not with term (rule 36a). It returns
+// false if term has ended, or if the user has a job.
 func (g *groupJobs) begin(term context.Context, r runningJob) (context.Context, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if term.Err() != nil || g.running[r.Key] != nil {
-		return nil, false
+	if term.Err() != nil {
+		return nil, false // checked under g.mu, so a claim either prevents the job or learns of it (rule 36b)
+	}
+	if g.running[r.Key] != nil {
+		return nil, false // a term and a redrive both have a transition of the user (rule 39c)
 	}
 	ctx, takeBack := context.WithCancel(g.node.alive)
 	g.running[r.Key] = &job{runningJob: r, takeBack: takeBack}
@@ -186,7 +182,7 @@ func (g *groupJobs) begin(term context.Context, r runningJob) (context.Context, 
 	return ctx, true
 }
 
-// end keeps the result of a transition, and ends its job if it has one.
+// end keeps the result of a transition for the next term, and ends its job. A late acknowledgement has none.
 func (g *groupJobs) end(r *record, result jobResult) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -199,7 +195,7 @@ func (g *groupJobs) end(r *record, result jobResult) {
 	g.unread = true
 }
 
-// takeBackAll ends the jobs that run now, unless they end within a delay.
+// takeBackAll ends the jobs that run now, unless they end within a delay (rule 40d). An earlier limit stays.
 func (g *groupJobs) takeBackAll(delay time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -229,7 +225,8 @@ func (g *groupJobs) expireResults(before time.Time) {
 	maps.DeleteFunc(g.results, func(_ uint64, r jobResult) bool { return r.at.Before(before) })
 }
 
-// stepDown stops this node's terms and redrives from beginning jobs. A later one must claim the group again.
+// stepDown stops this node's terms and redrives from beginning jobs (rule 36b). The running jobs continue. A later
+// term or redrive must claim the group again.
 func (g *groupJobs) stepDown() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -251,28 +248,67 @@ func (g *groupJobs) countIn(consumer string, t *tally) {
 }
 
 // FinishWork leaves the worker groups to other nodes, and waits for this node's busy workers: for at most 30 seconds,
-// and until ctx ends. It then takes back what they hold, unless another node has adopted it. The other destinations continue.
+// and until ctx ends. It then takes back what they hold, unless another node has adopted it (rule 36e). The other
+// destinations continue.
 func (s *Service) FinishWork(ctx context.Context) {
 	defer s.AbandonWork()
-	s.jobs.stop()
-	if !s.jobs.busy() || s.jobs.alive.Err() != nil {
+	s.jobs.stop() // this ends the groups' engines, which release their pins
+	if !s.jobs.busy() || s.jobs.abandoned() {
 		return
 	}
 	s.log.Info("waiting for busy workers", "transitions", s.jobs.unsettled.Load())
 	working, cancel := context.WithTimeout(ctx, takeBackAfter)
 	defer cancel()
 	deadline, _ := working.Deadline()
-	defer time.AfterFunc(min(offerAfter, time.Until(deadline)/3), func() { s.jobs.offering.Store(true) }).Stop()
-	waitWhile(working, s.jobs.busy)
+	offer := s.jobs.offerBefore(deadline)
+	defer offer.Stop()
+
+	waitWhile(working, s.jobs.busy) // until each job has ended, or is transferred
 	if len(s.peers()) > 1 {
-		lingering, cancel := context.WithTimeout(ctx, lingerMax)
-		defer cancel()
-		waitWhile(lingering, s.jobs.hasUnreadResults)
+		s.jobs.linger(ctx)
 	}
+}
+
+// offerBefore starts the timer after which [Service.describeJobs] offers the jobs. It leaves at least two thirds of
+// the time until a deadline for their adoption.
+func (n *nodeJobs) offerBefore(deadline time.Time) *time.Timer {
+	delay := min(offerAfter, time.Until(deadline)/3)
+	return time.AfterFunc(delay, func() { n.offering.Store(true) })
+}
+
+// linger waits for the next term to read the last results. It would otherwise count this node as dead, and repeat
+// those jobs.
+func (n *nodeJobs) linger(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lingerMax)
+	defer cancel()
+	waitWhile(ctx, n.hasUnreadResults)
 }
 
 // AbandonWork ends all waiting for busy workers, for good. Their transitions are handed out again.
 func (s *Service) AbandonWork() {
 	s.jobs.stop()
 	s.jobs.abandon()
+}
+
+// waitWhile returns once a condition is false, or ctx has ended.
+func waitWhile(ctx context.Context, pending func() bool) {
+	for pending() && retry.Sleep(ctx, 20*time.Millisecond) == nil {
+		continue
+	}
+}
+
+func (n *nodeJobs) busy() bool { return n.unsettled.Load() > 0 }
+
+func (n *nodeJobs) abandoned() bool { return n.alive.Err() != nil }
+
+func (n *nodeJobs) hasUnreadResults() bool {
+	for _, g := range n.all() {
+		g.mu.Lock()
+		unread := g.unread
+		g.mu.Unlock()
+		if unread {
+			return true
+		}
+	}
+	return false
 }

@@ -13,6 +13,15 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/workers"
 )
 
+// A group's scheduler runs each request as a job:
+//
+//  1. nextJob reserves a waiting worker, and only then picks a transition.
+//  2. beginJob registers the job with the node, where the next term can learn of it.
+//  3. The job checks the transition, assigns it to the worker, and waits for the acknowledgement.
+//  4. It leaves its result with the node, and acknowledges to NATS, even if its term has ended (rule 36a).
+//
+// A job of an earlier term has a placeholder in its user's lane, from holdBack until letGo or continueJob.
+
 const (
 	// groupConcurrency is the default bound of a group's busy workers.
 	groupConcurrency = 256
@@ -24,22 +33,28 @@ const (
 
 // pool is a sender that can write only while a worker waits. See [workers.Sender].
 type pool interface {
+	// Reserve claims a waiting worker, for exactly one call of Release or Assign. If there is none, it returns false,
+	// and signals wake when that may have changed.
 	Reserve(wake chan<- struct{}) bool
+	// Release returns a reserved worker unused.
 	Release()
+	// Assign gives a reserved worker a transition. It returns at the acknowledgement, after ack_wait or when ctx ends.
 	Assign(ctx context.Context, seq uint64, item preset.Item) preset.Result
 }
 
 // groupState is what a worker group adds to a scheduler.
 type groupState struct {
-	workers pool // nil for any other destination
-	jobs    *groupJobs
-	redrive bool
-	// working has the requests whose job has not ended.
+	// These do not change once the scheduler runs.
+	workers pool       // nil for any other destination
+	jobs    *groupJobs // likewise
+	redrive bool       // the scheduler is a redrive's, of any kind of destination
+
+	// working counts the requests whose job has not ended.
 	working sync.WaitGroup
-	// lateAcks are the deliveries that a worker has completed after ack_wait. The scheduler's mutex guards it.
-	lateAcks []*delivery
-	// adoptions have yet to become jobs. Likewise.
-	adoptions []adoption
+
+	// The scheduler's mutex guards these. Each of their deliveries is first in its lane, and in no other queue.
+	lateAcks  []*delivery // completed by a worker after ack_wait, and not yet acknowledged to NATS
+	adoptions []adoption  // transferred to this node, and not yet its jobs
 }
 
 // adoption is a delivery whose attempt began on another node.
@@ -50,7 +65,8 @@ type adoption struct {
 
 // useWorkers adapts a new scheduler to a group.
 func (s *scheduler) useWorkers(p pool, jobs *groupJobs) {
-	s.workers, s.jobs = p, jobs
+	s.workers = p
+	s.jobs = jobs
 	s.concurrency = cmp.Or(s.filter.cfg.Concurrency, groupConcurrency)
 	s.breaker.threshold = groupOutageUsers
 }
@@ -59,12 +75,14 @@ func (s *scheduler) useWorkers(p pool, jobs *groupJobs) {
 // checks for erasure and of a trigger follow the wait for one, however long that is. No job begins once term has
 // ended, and outcomes are stored until storing has.
 func (s *scheduler) nextJob(term, storing context.Context) (run func(), at time.Time) {
+	// These two have had their worker.
 	if r := s.nextLateAck(); r != nil {
 		return func() { s.completeLate(storing, r) }, time.Time{}
 	}
 	if a := s.nextAdoption(); a != nil {
 		return s.beginAdopted(term, storing, a), time.Time{}
 	}
+
 	if !s.workers.Reserve(s.wake) {
 		return nil, time.Time{}
 	}
@@ -80,9 +98,12 @@ func (s *scheduler) nextJob(term, storing context.Context) (run func(), at time.
 	return run, time.Time{}
 }
 
+// jobAttempt performs a job until ctx ends. It returns the outcome, or none if it has queued the delivery again.
+type jobAttempt func(ctx context.Context, r *request) []outcome
+
 // beginJob returns the function that runs a request as a job. If the job cannot begin, it postpones the request and
 // returns nil.
-func (s *scheduler) beginJob(term, storing context.Context, r *request, attempt func(context.Context, *request) []outcome) func() {
+func (s *scheduler) beginJob(term, storing context.Context, r *request, attempt jobAttempt) func() {
 	d := r.batch[0]
 	s.jobs.node.unsettled.Add(1) // before the check of term, so that a stopping node sees either
 	ctx, ok := s.jobs.begin(term, runningJob{Seq: d.seq, Key: d.Key, Redrive: s.redrive})
@@ -111,6 +132,7 @@ func (s *scheduler) postpone(r *request) {
 	s.finish(r, nil)
 }
 
+// resultOf returns what the next term needs to continue after a job (rule 36c).
 func (s *scheduler) resultOf(d *delivery, settled []outcome) jobResult {
 	if len(settled) > 0 {
 		return jobResult{Settled: true, Skip: settled[0].skip, Failure: settled[0].failure}
@@ -124,17 +146,27 @@ func (s *scheduler) resultOf(d *delivery, settled []outcome) jobResult {
 func (s *scheduler) acceptLateAck(seq uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	matches := func(d *delivery) bool { return d.seq == seq && d.overran }
-	if i := slices.IndexFunc(s.waiting, matches); i >= 0 {
-		s.lateAcks = append(s.lateAcks, heap.Remove(&s.waiting, i).(*delivery))
-	} else if i := slices.IndexFunc(s.retries, matches); i >= 0 {
-		s.lateAcks = append(s.lateAcks, s.retries[i])
-		s.retries = slices.Delete(s.retries, i, i+1)
-	} else {
+	d := s.takeOverrun(seq)
+	if d == nil {
 		return false
 	}
+	s.lateAcks = append(s.lateAcks, d)
 	s.signal()
 	return true
+}
+
+// takeOverrun removes a delivery that has overrun from the queues of retries, or returns nil. The caller holds s.mu.
+func (s *scheduler) takeOverrun(seq uint64) *delivery {
+	matches := func(d *delivery) bool { return d.seq == seq && d.overran }
+	if i := slices.IndexFunc(s.waiting, matches); i >= 0 {
+		return heap.Remove(&s.waiting, i).(*delivery)
+	}
+	if i := slices.IndexFunc(s.retries, matches); i >= 0 {
+		d := s.retries[i]
+		s.retries = slices.Delete(s.retries, i, i+1)
+		return d
+	}
+	return nil
 }
 
 func (s *scheduler) nextLateAck() *request {
@@ -147,6 +179,7 @@ func (s *scheduler) nextLateAck() *request {
 	return &request{batch: []*delivery{shift(&s.lateAcks)}}
 }
 
+// completeLate settles a delivery that was acknowledged late, as its job would have.
 func (s *scheduler) completeLate(ctx context.Context, r *request) {
 	s.mu.Lock()
 	settled := s.delivered(r.batch, new(preset.Result))
@@ -155,8 +188,8 @@ func (s *scheduler) completeLate(ctx context.Context, r *request) {
 	s.conclude(ctx, r, settled)
 }
 
-// holdBack makes a user's deliveries wait for a job of an earlier term, which counts towards the concurrency. It must
-// precede them, and returns the job's place in the lane.
+// holdBack makes a user's deliveries wait for a job of an earlier term, which counts towards the concurrency
+// (rule 36c). Call it before they are added. It returns the job's placeholder in the lane.
 func (s *scheduler) holdBack(key usher.UserKey) *delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -166,31 +199,37 @@ func (s *scheduler) holdBack(key usher.UserKey) *delivery {
 	return place
 }
 
-// letGo ends a call of holdBack, with the result of the job for a sequence.
+// letGo removes the placeholder of a job that has ended, or whose node has died, and lets its lane continue.
 func (s *scheduler) letGo(place *delivery, seq uint64, result jobResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.signal()
 	s.requests--
 	lane := slices.DeleteFunc(s.lanes[place.Key], func(d *delivery) bool {
-		return d == place || result.Settled && d.seq == seq
+		settledByJob := result.Settled && d.seq == seq
+		return d == place || settledByJob
 	})
 	if len(lane) == 0 {
 		delete(s.lanes, place.Key)
 		return
 	}
 	s.lanes[place.Key] = lane
-	switch next := lane[0]; {
-	case next.busy: // the place of another job
+	next := lane[0]
+	switch {
+	case next.busy:
+	// It is the placeholder of another job, so the user still waits.
 	case next.seq == seq:
-		next.failures, next.attempts = result.Attempts, result.Attempts
+		// The transition is handed out again: after a failed job's backoff (rule 36c), and otherwise at once.
+		next.failures = result.Attempts
+		next.attempts = result.Attempts
 		s.delay(next, time.Now().Add(result.Wait))
 	default:
 		s.untried = append(s.untried, next)
 	}
 }
 
-// continueJob ends a call of holdBack by continuing its job here. It reports false if the lane lacks its delivery.
+// continueJob replaces an adopted job's placeholder with its delivery, which nextJob then makes a job of this node
+// (rule 36e). It reports false if the lane lacks the delivery, or begins with another placeholder.
 func (s *scheduler) continueJob(place *delivery, seq uint64, adopted *workers.Adopted) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,10 +238,11 @@ func (s *scheduler) continueJob(place *delivery, seq uint64, adopted *workers.Ad
 	if i < 0 || lane[0] != place {
 		return false
 	}
-	lane[0] = lane[i]
+	d := lane[i]
+	lane[0] = d
 	s.lanes[place.Key] = slices.Delete(lane, i, i+1)
-	lane[0].busy = true
-	s.adoptions = append(s.adoptions, adoption{Adopted: adopted, delivery: lane[0]})
+	d.busy = true
+	s.adoptions = append(s.adoptions, adoption{Adopted: adopted, delivery: d})
 	s.signal()
 	return true
 }
@@ -218,14 +258,15 @@ func (s *scheduler) nextAdoption() *adoption {
 
 // beginAdopted is beginJob for an attempt that a worker already has. Its request has counted since holdBack.
 func (s *scheduler) beginAdopted(term, storing context.Context, a *adoption) func() {
-	run := s.beginJob(term, storing, &request{batch: []*delivery{a.delivery}}, func(ctx context.Context, r *request) []outcome {
+	awaitWorker := func(ctx context.Context, r *request) []outcome {
 		started := time.Now()
 		result := a.Wait(ctx)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		a.delivery.busy = false
 		return s.judge(r.batch, &result, started)
-	})
+	}
+	run := s.beginJob(term, storing, &request{batch: []*delivery{a.delivery}}, awaitWorker)
 	if run == nil {
 		a.Cancel()
 	}

@@ -3,6 +3,9 @@
 // Any node receives a worker's request. Unless it serves the group, it passes the request on to the node that does,
 // which responds to the worker directly. One node at a time has a request, so that no transition is sent in response
 // to one that has been answered.
+//
+// hub.go receives and forwards a request, and queue.go keeps it waiting. sender.go responds with a transition, and
+// receives the acknowledgement. transfer.go moves that last step to another node, when this one stops.
 package workers
 
 import (
@@ -44,13 +47,18 @@ type Hub struct {
 	nc      *nats.Conn
 	id      string // in the subjects of acknowledgements
 	exists  func(ctx context.Context, group string) (bool, error)
-	running sync.WaitGroup
+	running sync.WaitGroup // the calls of forward
 
-	mu         sync.Mutex
-	queues     map[string]*queue                          // of the groups that have had a Sender
-	attempts   map[string]*attempt                        // by the subject of their acknowledgements
-	forwarding map[string]map[*request]context.CancelFunc // by group
-	forwarded  int                                        // the requests in forwarding
+	// mu guards the fields below, and every queue.
+	mu sync.Mutex
+	// queues has the groups that have had a Sender. None is removed.
+	queues map[string]*queue
+	// attempts has those without a result, by the subject of their acknowledgements. They outlast [Sender.Serve], so
+	// a worker can still acknowledge here after the pin has moved (rule 36a of docs/internals/protocol.md).
+	attempts map[string]*attempt
+	// forwarding has the requests that seek the serving node, by group. No inner map is empty.
+	forwarding map[string]map[*request]context.CancelFunc
+	forwarded  int // the number of requests in forwarding
 	// transferred has the attempts that another node has adopted. It responds to their workers.
 	transferred map[string]bool
 }
@@ -67,9 +75,13 @@ type request struct {
 // NewHub returns a hub. It starts nothing.
 func NewHub(nc *nats.Conn, exists func(ctx context.Context, group string) (bool, error)) *Hub {
 	return &Hub{
-		nc: nc, id: rand.Text(), exists: exists,
-		queues: make(map[string]*queue), attempts: make(map[string]*attempt),
-		forwarding: make(map[string]map[*request]context.CancelFunc), transferred: make(map[string]bool),
+		nc:          nc,
+		id:          rand.Text(),
+		exists:      exists,
+		queues:      make(map[string]*queue),
+		attempts:    make(map[string]*attempt),
+		forwarding:  make(map[string]map[*request]context.CancelFunc),
+		transferred: make(map[string]bool),
 	}
 }
 
@@ -83,7 +95,7 @@ func (h *Hub) Start() (stop func(), err error) {
 		for _, sub := range []*nats.Subscription{requests, acks, leaves} {
 			_ = sub.Drain() // it fails only without a subscription or a connection
 		}
-		h.mu.Lock()
+		h.mu.Lock() // so that next starts no forwarding once the wait has begun
 		cancel()
 		h.mu.Unlock()
 		h.running.Wait()
@@ -116,7 +128,7 @@ func (h *Hub) Load(group string) (waiting, busy int) {
 
 func workerID(text string) string { return text[:min(len(text), workerIDMax)] }
 
-// next receives a worker's request.
+// next receives a worker's request. It waits here if this node serves the group, and is otherwise forwarded.
 func (h *Hub) next(ctx context.Context, m *nats.Msg) {
 	if !subject.IsInbox(m.Reply) {
 		return
@@ -125,14 +137,16 @@ func (h *Hub) next(ctx context.Context, m *nats.Msg) {
 	r := &request{Reply: m.Reply, Worker: workerID(m.Header.Get(work.HeaderWorker)), Wait: work.Wait}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch q := h.queues[group]; {
+	q := h.queues[group]
+	crowded := len(h.forwarding[group]) >= WaitingMax || h.forwarded >= forwardingMax
+	switch {
 	case q.served():
 		q.add(r)
 	case !work.ValidGroup(group):
 		h.respond(r.Reply, errNoGroup(group))
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // the hub has stopped, and the worker will ask another
 		h.respond(r.Reply, nil)
-	case len(h.forwarding[group]) >= WaitingMax, h.forwarded >= forwardingMax:
+	case crowded:
 		h.respond(r.Reply, errCrowded())
 	default:
 		h.startForwarding(ctx, group, r)
@@ -150,14 +164,18 @@ func (h *Hub) startForwarding(ctx context.Context, group string, r *request) {
 	h.running.Go(func() {
 		defer cancel()
 		h.forward(ctx, group, *r)
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.forwarded--
-		delete(h.forwarding[group], r)
-		if len(h.forwarding[group]) == 0 {
-			delete(h.forwarding, group)
-		}
+		h.endForwarding(group, r)
 	})
+}
+
+func (h *Hub) endForwarding(group string, r *request) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.forwarded--
+	delete(h.forwarding[group], r)
+	if len(h.forwarding[group]) == 0 {
+		delete(h.forwarding, group)
+	}
 }
 
 // forward passes a request to the node that serves its group, or responds to it if none does before ctx ends.

@@ -41,6 +41,12 @@ var (
 )
 
 // Sender is a group's [preset.Sender]. All senders of a group share its waiting workers.
+//
+//  1. Serve makes the workers' requests wait at this node.
+//  2. Reserve sets one aside, while the caller checks a transition.
+//  3. Assign responds with the transition, which begins an attempt.
+//  4. The first of these ends the attempt: the worker's acknowledgement, ack_wait without a report of progress, the
+//     end of Assign's context, or [Hub.Transfer]. The end of Serve does not.
 type Sender struct {
 	hub     *Hub
 	queue   *queue
@@ -63,12 +69,7 @@ func (h *Hub) Sender(cfg *preset.Config) *Sender {
 // Serve makes the group's requests wait at this node, until ctx ends. Unless acceptLate is nil, it is offered the
 // sequence of each transition that gets a +ACK after its attempt has ended.
 func (s *Sender) Serve(ctx context.Context, acceptLate func(seq uint64) bool) error {
-	s.hub.mu.Lock()
-	s.queue.serving++
-	if acceptLate != nil {
-		s.queue.acceptLate = acceptLate
-	}
-	s.hub.mu.Unlock()
+	s.startServing(acceptLate)
 	defer s.stopServing()
 	// A node that has lost the group may still be subscribed. In a queue group, only one gets each request.
 	sub, err := s.hub.nc.QueueSubscribe(forwardPrefix+s.group, subject.Queue, s.queue.receive)
@@ -80,6 +81,16 @@ func (s *Sender) Serve(ctx context.Context, acceptLate func(seq uint64) bool) er
 	return nil
 }
 
+func (s *Sender) startServing(acceptLate func(seq uint64) bool) {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.queue.serving++
+	if acceptLate != nil {
+		s.queue.acceptLate = acceptLate
+	}
+}
+
+// stopServing makes the waiting workers ask again, so that they reach the node that serves next.
 func (s *Sender) stopServing() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
@@ -91,8 +102,8 @@ func (s *Sender) stopServing() {
 	s.queue.signal()
 }
 
-// Reserve claims a waiting worker for one call of Assign, Write or Release. If there is none, it returns false, and signals
-// wake when that may have changed.
+// Reserve claims a waiting worker for one call of Assign, Write or Release. If there is none, it returns false, and
+// signals wake when that may have changed.
 func (s *Sender) Reserve(wake chan<- struct{}) bool {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
@@ -127,7 +138,7 @@ func (*Sender) Encode(id string, t *usher.Transition) (preset.Item, error) {
 // attempt is a transition that a worker holds.
 type attempt struct {
 	ackWait   time.Duration
-	overdue   *time.Timer
+	overdue   *time.Timer        // ends the attempt after ackWait; the hub's mutex guards it
 	malformed atomic.Bool        // the worker has sent something that is no acknowledgement
 	result    chan preset.Result // gets one value, from the call that removes the attempt from the hub
 }
@@ -153,13 +164,7 @@ func (s *Sender) Assign(ctx context.Context, seq uint64, item preset.Item) prese
 	if r == nil {
 		return failed(ErrNoWorker)
 	}
-	m := &nats.Msg{Subject: r.Reply, Data: item.Body, Header: nats.Header{
-		work.HeaderAck:     {ack},
-		work.HeaderAckWait: {strconv.FormatInt(s.ackWait.Milliseconds(), 10)},
-	}}
-	for name, value := range item.Header {
-		m.Header.Set(name, value)
-	}
+	m := s.assignment(r, ack, item)
 	if err := h.nc.PublishMsg(m); err != nil {
 		if !h.nc.IsConnected() { // no worker has seen it
 			err = ErrNoWorker
@@ -167,6 +172,18 @@ func (s *Sender) Assign(ctx context.Context, seq uint64, item preset.Item) prese
 		h.end(ack, failed(err))
 	}
 	return h.resultOf(ctx, ack, a)
+}
+
+// assignment returns the response that gives a worker its transition.
+func (s *Sender) assignment(r *request, ack string, item preset.Item) *nats.Msg {
+	m := &nats.Msg{Subject: r.Reply, Data: item.Body, Header: nats.Header{
+		work.HeaderAck:     {ack},
+		work.HeaderAckWait: {strconv.FormatInt(s.ackWait.Milliseconds(), 10)},
+	}}
+	for name, value := range item.Header {
+		m.Header.Set(name, value)
+	}
+	return m
 }
 
 // resultOf waits for an attempt's result, and interrupts it if ctx ends first.
@@ -227,27 +244,32 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 		h.respond(m.Reply, api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "%v", err))
 		return
 	}
-	var held bool
+	accepted := h.applyAck(m.Subject, kind, delay)
+	switch {
+	case accepted:
+		h.respond(m.Reply, nil)
+	case h.isTransferred(m.Subject):
+	// The node that has adopted the attempt responds (rule 36e).
+	default:
+		h.respond(m.Reply, api.Errorf(http.StatusConflict, work.CodeAckExpired,
+			"the transition is already acknowledged, or was taken back: send +WPI during long work, or raise ack_wait"))
+	}
+}
+
+// applyAck ends or extends an attempt. It returns false if the acknowledgement is too late.
+func (h *Hub) applyAck(ack, kind string, delay time.Duration) bool {
 	switch kind {
 	case work.Ack:
-		held = h.end(m.Subject, preset.Result{Outcome: preset.Delivered}) || h.acceptLate(m.Subject)
+		return h.end(ack, preset.Result{Outcome: preset.Delivered}) || h.acceptLate(ack)
 	case work.Nak:
 		delay = min(delay, preset.RetryAfterMax)
-		held = h.end(m.Subject, preset.Result{Outcome: preset.Retry, Err: errNak, RetryAfter: delay})
+		return h.end(ack, preset.Result{Outcome: preset.Retry, Err: errNak, RetryAfter: delay})
 	case work.Term:
-		held = h.end(m.Subject, preset.Result{Outcome: preset.Rejected, Err: errTerm})
+		return h.end(ack, preset.Result{Outcome: preset.Rejected, Err: errTerm})
 	case work.InProgress:
-		held = h.extend(m.Subject)
+		return h.extend(ack)
 	}
-	if !held && h.isTransferred(m.Subject) {
-		return
-	}
-	var refusal *api.Error
-	if !held {
-		refusal = api.Errorf(http.StatusConflict, work.CodeAckExpired,
-			"the transition is already acknowledged, or was taken back: send +WPI during long work, or raise ack_wait")
-	}
-	h.respond(m.Reply, refusal)
+	return false
 }
 
 // acceptLate reports whether a +ACK completes a transition although its attempt has ended.
@@ -264,7 +286,8 @@ func (h *Hub) acceptLate(ack string) bool {
 
 // sequenceOf returns the transition's sequence in the subject of an acknowledgement.
 func sequenceOf(ack string) (uint64, bool) {
-	seq, err := strconv.ParseUint(ack[strings.LastIndex(ack, sequenceSeparator)+1:], 10, 64)
+	start := strings.LastIndex(ack, sequenceSeparator) + 1
+	seq, err := strconv.ParseUint(ack[start:], 10, 64)
 	return seq, err == nil
 }
 

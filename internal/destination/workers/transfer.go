@@ -9,8 +9,12 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/work"
 )
 
-// A stopping node can transfer an attempt to another, without its worker noticing. The other subscribes to the subject
-// of its acknowledgements first, and then the stopping node releases it. In between, both may get its result.
+// A stopping node can transfer an attempt to its successor, without the worker noticing (rule 36e):
+//
+//  1. The stopping node offers its Attempts.
+//  2. The successor calls Adopt. Both nodes now receive the worker's acknowledgements, so none is lost.
+//  3. The stopping node learns of that, and calls Transfer.
+//  4. The successor calls Wait. If the attempt had ended before step 3, it calls Cancel, and that result counts.
 
 // Attempts returns the subjects of the acknowledgements that a group's busy workers have from this node, by sequence.
 func (h *Hub) Attempts(group string) map[uint64]string {
@@ -26,6 +30,7 @@ func (h *Hub) Attempts(group string) map[uint64]string {
 }
 
 // Transfer leaves an attempt to the node that has adopted it. It reports false if the attempt had ended here.
+// A repeated call reports the same, because the response to the first may be lost.
 func (h *Hub) Transfer(ack string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,7 +46,7 @@ func (h *Hub) isTransferred(ack string) bool {
 	return h.transferred[ack]
 }
 
-// Adopted is another node's attempt, whose acknowledgements this one receives too.
+// Adopted is another node's attempt, whose acknowledgements this one receives too, until Wait or Cancel returns.
 type Adopted struct {
 	hub     *Hub
 	sub     *nats.Subscription

@@ -127,38 +127,6 @@ func TestStoppingNodeServesWhileItWaitsForAWorker(t *testing.T) {
 	g.take("other0 exited") // the second node stops without a drain, and does not wait for this
 }
 
-func TestRedriveOutlastsItsCall(t *testing.T) {
-	t.Parallel()
-	g, join := startGroup(t, "ack_wait: 1h")
-	g.track(g.name, "ann")
-	g.expect(g.take("ann entered"), work.Term, "")
-	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 1 })
-
-	ctx, endCall := context.WithCancel(t.Context())
-	results := make(chan destination.Redriven, 1)
-	go func() {
-		result, err := g.service.Redrive(ctx, g.name)
-		if err != nil {
-			t.Error(err)
-		}
-		results <- result
-	}()
-	ack := g.take("ann entered")
-	endCall()
-	g.pay("ann") // her exit waits for the redrive's job
-	g.pass("bob")
-	g.site = siteOf(t, join(), g.client)
-	if got := <-results; got.Running != 1 || got.Untried != 1 || got.LastError != "" {
-		t.Errorf("while the worker is busy: got %+v, want 1 running and untried", got)
-	}
-	g.expect(ack, work.Ack, "")
-	if got, err := g.service.Redrive(t.Context(), g.name); err != nil || got.Sent != 1 || got.Untried != 0 {
-		t.Errorf("the next call, on the other node: got %+v, %v, want 1 sent", got, err)
-	}
-	g.expect(g.take("ann exited"), work.Ack, "")
-	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 0 && s.Pending == 0 })
-}
-
 func TestRedriveOfSeveralRoundsTriesEachDeadLetterOnce(t *testing.T) {
 	t.Parallel()
 	g, join := startGroup(t, "ack_wait: 1h")

@@ -67,6 +67,8 @@ type groupJobs struct {
 	running map[usher.UserKey]*job // a user has at most one
 	results map[uint64]jobResult   // of each transition's last job, by stream sequence; none while another runs
 	unread  bool                   // a job has ended since another node last asked
+	// limit is the delay of takeBackAll, from its call until keepAll. It is 0 otherwise.
+	limit time.Duration
 	// tenure lasts until another node claims the group, or this one stops. Only a context that derives from it begins
 	// jobs. stepDown ends it with fence, and replaces both.
 	tenure context.Context
@@ -177,7 +179,12 @@ func (g *groupJobs) begin(term context.Context, r runningJob) (context.Context, 
 		return nil, false // a term and a redrive both have a transition of the user (rule 39c)
 	}
 	ctx, takeBack := context.WithCancel(g.node.alive)
-	g.running[r.Key] = &job{runningJob: r, takeBack: takeBack}
+	j := &job{runningJob: r, takeBack: takeBack}
+	// A term runs for a moment after a pause (rule 40d). A redrive of a paused group is wanted, and has no limit.
+	if g.limit > 0 && !r.Redrive {
+		j.limit = time.AfterFunc(g.limit, takeBack)
+	}
+	g.running[r.Key] = j
 	delete(g.results, r.Seq)
 	return ctx, true
 }
@@ -195,10 +202,12 @@ func (g *groupJobs) end(r *record, result jobResult) {
 	g.unread = true
 }
 
-// takeBackAll ends the jobs that run now, unless they end within a delay (rule 40d). An earlier limit stays.
+// takeBackAll ends the jobs that run now, and those that a term still begins, unless they end within a delay
+// (rule 40d). An earlier limit stays.
 func (g *groupJobs) takeBackAll(delay time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.limit = delay
 	for _, j := range g.running {
 		if j.limit == nil {
 			j.limit = time.AfterFunc(delay, j.takeBack)
@@ -210,6 +219,7 @@ func (g *groupJobs) takeBackAll(delay time.Duration) {
 func (g *groupJobs) keepAll() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.limit = 0
 	for _, j := range g.running {
 		if j.limit != nil {
 			j.limit.Stop()

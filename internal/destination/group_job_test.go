@@ -18,12 +18,16 @@ func TestOnlyAPauseTakesJobsBack(t *testing.T) {
 			t.Fatal("another node's claim has ended the job")
 		}
 		g.takeBackAll(takeBackAfter)
-		resumed, _ := g.begin(g.currentTenure(), runningJob{Seq: 2, Key: "bob"})
+		late, _ := g.begin(g.currentTenure(), runningJob{Seq: 2, Key: "bob"}) // the term has yet to stop
+		redriven, _ := g.begin(g.currentTenure(), runningJob{Seq: 3, Key: "cy", Redrive: true})
 		pass(takeBackAfter - time.Second)
-		early := hung.Err()
+		if hung.Err() != nil || late.Err() != nil {
+			t.Errorf("before 30 s: got %v, and %v for a late job; want both running", hung.Err(), late.Err())
+		}
 		pass(time.Second)
-		if early != nil || hung.Err() == nil || resumed.Err() != nil {
-			t.Errorf("got %v before and %v after 30 s, and %v for a later job; want only the second", early, hung.Err(), resumed.Err())
+		if hung.Err() == nil || late.Err() == nil || redriven.Err() != nil {
+			t.Errorf("after 30 s: got %v, %v for a late job and %v for a redrive's; want only the last running",
+				hung.Err(), late.Err(), redriven.Err())
 		}
 	})
 }
@@ -40,9 +44,10 @@ func TestResumeKeepsRunningJobs(t *testing.T) {
 		r.limitJobs(&paused) // as after an edit
 		pass(2 * time.Second)
 		r.limitJobs(running)
+		resumed, _ := g.begin(g.currentTenure(), runningJob{Seq: 2, Key: "bob"})
 		pass(time.Hour)
-		if long.Err() != nil {
-			t.Fatal("a pause of 2 s has taken the job back")
+		if long.Err() != nil || resumed.Err() != nil {
+			t.Fatalf("after a pause of 2 s: got %v, and %v for a later job; want both running", long.Err(), resumed.Err())
 		}
 		r.limitJobs(&paused)
 		pass(takeBackAfter)

@@ -9,10 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
@@ -50,6 +52,10 @@ type redrive struct {
 	began     uint64        // see beganKey
 	idle      chan struct{} // has a value when open falls to 0
 	tried     []uint64      // the sequences that failed in earlier rounds, sorted
+	// busyElsewhere has the users who had a job on another node when a group's redrive began.
+	busyElsewhere map[usher.UserKey]bool
+
+	leftOut atomic.Bool // one of those users has a dead letter
 
 	// mu guards the fields below, and is taken before the scheduler's. Between two chunks no request is in flight, so
 	// feed then reads result and sets open without it.
@@ -214,6 +220,10 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 	d.record = cmp.Or(transition, &record{seq: letter.Seq})
 	if skip := r.reasonToSkip(transition); skip != "" {
 		return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
+	}
+	if r.busyElsewhere[d.Key] { // the dead letter stays untried, or a second worker would get the user (rule 39c)
+		r.leftOut.Store(true)
+		return nil, nil
 	}
 	return d, nil
 }

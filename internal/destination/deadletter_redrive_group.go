@@ -1,11 +1,13 @@
 package destination
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync/atomic"
 	"time"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/wire/work"
@@ -19,6 +21,8 @@ const (
 	redriveKeptFor = 5 * time.Second
 	// redriveProgressEvery is how often a redrive renews its hold on the dead letters that it has fetched.
 	redriveProgressEvery = deadLetterAckWait / 3
+
+	busyUserAdvice = "a worker is busy with another transition of the same user; redrive again when it has finished"
 )
 
 // groupRedrive is a group's redrive on one node.
@@ -76,13 +80,7 @@ func (s *Service) startRedrive(ctx context.Context, e *Engine, tried []uint64) (
 	running, stop := context.WithCancel(c.tenure)
 	r := &groupRedrive{redrive: opened, stop: stop, done: make(chan struct{})}
 	r.attended.Store(true)
-	for _, response := range c.responses {
-		for _, j := range response.Running {
-			if j.Redrive {
-				r.elsewhere++
-			}
-		}
-	}
+	r.noteJobs(c, s.id)
 	s.jobs.spawn(func() {
 		defer close(r.done)
 		defer stop()
@@ -93,6 +91,22 @@ func (s *Service) startRedrive(ctx context.Context, e *Engine, tried []uint64) (
 		r.endedAt = time.Now()
 	})
 	return r, nil
+}
+
+// noteJobs records the jobs that ran at the claim. Those of this node need no entry in busyElsewhere, because
+// [groupJobs.begin] makes their users wait.
+func (r *groupRedrive) noteJobs(c *claim, self string) {
+	r.busyElsewhere = make(map[usher.UserKey]bool)
+	for service, response := range c.responses {
+		for _, j := range response.Running {
+			if j.Redrive {
+				r.elsewhere++
+			}
+			if service != self {
+				r.busyElsewhere[j.Key] = true
+			}
+		}
+	}
 }
 
 // awaitClaim repeats claimGroup. It returns nil if ctx ends first, or the node stops.
@@ -168,7 +182,10 @@ func (r *groupRedrive) report() Redriven {
 	}
 	r.reported = total
 	result.Running = min(r.scheduler.inFlight()+r.elsewhere, result.Untried)
-	if result.Untried > 0 && total.Sent+total.Failed+result.Running == 0 {
+	switch {
+	case r.leftOut.Load():
+		result.LastError = cmp.Or(result.LastError, busyUserAdvice)
+	case result.Untried > 0 && total.Sent+total.Failed+result.Running == 0:
 		result.LastError = "no worker has acknowledged one; check that the group's workers run"
 	}
 	return result

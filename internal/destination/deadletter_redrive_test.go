@@ -165,6 +165,31 @@ func TestGroupsRedriveOutlastsItsCallButBeginsNoFurtherJob(t *testing.T) {
 	})
 }
 
+// Rule 39c.
+func TestGroupsRedriveLeavesOutAUserWhoseJobRunsOnAnotherNode(t *testing.T) {
+	simulateJobs(t, "to: workers, ack_wait: 1h", func(c *jobCluster) {
+		c.start("a")
+		c.deadLetter("ann", "bob")
+		c.toggleIn("vip", "ann")
+		ack := c.take("ann entered")
+		b := c.start("b")
+		c.movePin(b)
+
+		round := c.redrive(b)
+		c.reply(c.take("bob entered"), work.Ack)
+		c.expectNoWork(time.Second)
+		c.expectRound(round, "1 sent, 1 not tried")
+		if got := c.expectRound(c.redrive(b), "0 sent, 1 not tried"); got.LastError != busyUserAdvice {
+			c.Errorf("got the reason %q, want %q", got.LastError, busyUserAdvice)
+		}
+
+		c.reply(ack, work.Ack)
+		round = c.redrive(b)
+		c.reply(c.take("ann entered"), work.Ack)
+		c.expectRound(round, "1 sent")
+	})
+}
+
 // Rule 39d.
 func TestRoundDoesNotAttemptTheFailuresOfEarlierRounds(t *testing.T) {
 	simulateJobs(t, jobFields, func(c *jobCluster) {

@@ -6,7 +6,7 @@ version: "2"
 run:
   timeout: 30m
   tests: true
-  build-tags: [alerts, browsers, clocks, compat, databases, growth, kafka, kubernetes, languages, life, mysql, network, nginx, platforms, sdks, soak]
+  build-tags: [alerts, browsers, cgroups, clocks, compat, databases, growth, kafka, kubernetes, languages, life, mysql, network, nginx, platforms, sdks, soak]
 
 linters:
   default: none

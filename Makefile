@@ -434,6 +434,12 @@ handover: ## latency during a rebalance and a failover: USERS=100000 RATE=2000 S
 bench: ## benchmarks: BENCH=regexp PKG=./rules
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 2h $(PKG)
 
+scaling: EVENTS = 8000
+
+.PHONY: scaling
+scaling: ## the throughput of 1, 2, 4 and 8 nodes with a tenth of a core each; needs root on Linux: EVENTS=8000 per node
+	$(GO) test -vet=off -tags cgroups -run '^$$' -bench CappedNodes -benchtime $(EVENTS)x ./e2e/bench
+
 .PHONY: life
 life: ## the cost of a visitor's whole life, at VISITORS=5000 a day, against 0.4.0 or AGAINST=commit; needs the git history
 	$(GO) test -vet=off -v -timeout 0 -tags life -bench Life -benchtime 1x ./e2e/life \

@@ -63,7 +63,7 @@ type scaled struct {
 	operator *nats.Conn
 }
 
-func startScaled(b *testing.B, binary string, nodes int) *scaled {
+func startScaled(b *testing.B, binary string, nodes int, flags ...string) *scaled {
 	b.Helper()
 	c := &scaled{b: b, servers: servers.Start(b, servers.Config{Partitions: partitions})}
 	c.operator = c.servers.Connect(b, "operator")
@@ -72,6 +72,7 @@ func startScaled(b *testing.B, binary string, nodes int) *scaled {
 	config := program.NodeConfig{Binary: binary, NATS: c.servers.URL()}
 	for i := range nodes {
 		config.Flags = []string{"--name", fmt.Sprint("node", i), "--local-copy", b.TempDir(), "--audiences", audiences}
+		config.Flags = append(config.Flags, flags...)
 		c.nodes = append(c.nodes, program.StartNode(b, config))
 	}
 	// A node goes on copying the partitions that it has handed over for five minutes, unless it restarts.

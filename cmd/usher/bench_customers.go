@@ -167,7 +167,7 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 			term.print("%s: the visitors' deadlines have a p99 of %.1f ms.", row.Title, row.Deadlines.P99)
 		}
 		if row := &r.Rows[i]; row.Pages.Samples > 0 {
-			cpu := 1000 * (row.CPUSeconds - r.Rows[i-1].CPUSeconds) / float64(row.Pages.Samples)
+			cpu := 1000 * (row.CPUSeconds - r.Rows[i+1].CPUSeconds) / float64(row.Pages.Samples)
 			term.print("A page has its memberships after %.1f ms (p99: %.1f ms), and adds %.1f ms of CPU.", row.Pages.P50, row.Pages.P99, cpu)
 		}
 	}

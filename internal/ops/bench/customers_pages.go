@@ -38,7 +38,8 @@ const (
 
 func (in *installation) measuresPages() bool { return slices.Contains(in.Rows, RowPages) }
 
-// pageOperations returns two rows of the same length, whose difference is the cost of the pages.
+// pageOperations returns two rows of the same length, whose difference is the cost of the pages. Those come first,
+// so that any work which the restart has left counts against them.
 func (in *installation) pageOperations() []operation {
 	p := &pages{in: in}
 	prepare := func(measure func() error) error {
@@ -46,10 +47,10 @@ func (in *installation) pageOperations() []operation {
 	}
 	length := time.Duration(in.Seconds * float64(time.Second))
 	return []operation{
-		{name: "pages-0", title: "Customers' pages, none", option: RowPages, around: prepare, run: in.idle(length)},
-		{name: "pages-50", title: "Customers' pages, 50/s", option: RowPages, run: func(row *Row) error {
+		{name: "pages-50", title: "Customers' pages, 50/s", option: RowPages, around: prepare, run: func(row *Row) error {
 			return timed(row, func() error { return in.withVisitors(row, func() error { return p.openAll(row) }) })
 		}},
+		{name: "pages-0", title: "Customers' pages, none", option: RowPages, run: in.idle(length)},
 	}
 }
 

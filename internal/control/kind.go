@@ -38,6 +38,8 @@ type Kind struct {
 	ReloadEffect string
 	// EditWarning, if set, says which part of a change has no effect, or returns the empty string.
 	EditWarning func(Edit) string
+	// Supplied, if set, returns the names of the traits that the stored resources have set, by scope.
+	Supplied func(context.Context, *bus.Conn) (map[string][]string, error)
 	// AwaitWidened, if set, returns when a stored resource that read one audience reads all of them. See [Reach].
 	AwaitWidened func(context.Context, *bus.Conn, *Resource) error
 	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than

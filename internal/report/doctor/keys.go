@@ -13,7 +13,6 @@ import (
 	"github.com/usher-audiences/usher/internal/base/shell"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -99,14 +98,14 @@ func (r *siteReport) guestTraits() (paths []string) {
 }
 
 // keyFindings reports the traits that a sync supplies, a rule reads and a public key may set.
-func (r *siteReport) keyFindings(ctx context.Context, conn *bus.Conn, partitions int, latest *sample) []finding {
+func (r *siteReport) keyFindings(ctx context.Context, conn *bus.Conn, kinds control.Kinds, partitions int, latest *sample) []finding {
 	if len(latest.traits) == 0 {
 		return nil
 	}
 	keys, err := conn.WriteKeys().List(ctx)
 	keys = slices.DeleteFunc(keys, func(key bus.WriteKey) bool { return !key.Public })
 	if len(keys) > 0 {
-		err = latest.addSyncs(ctx, conn, partitions)
+		err = latest.addSyncs(ctx, conn, kinds, partitions)
 	}
 	if err != nil {
 		return []finding{notChecked(checkKeys, err)}
@@ -115,13 +114,18 @@ func (r *siteReport) keyFindings(ctx context.Context, conn *bus.Conn, partitions
 }
 
 // addSyncs adds the stored syncs' columns, and each log's last trait update, which on a busy site precedes the sample.
-func (s *sample) addSyncs(ctx context.Context, conn *bus.Conn, partitions int) error {
-	stored, err := traitsync.Supplied(ctx, conn)
-	if err != nil {
-		return err
-	}
-	for scope, names := range stored {
-		s.traits.supply(scope, func(name string) bool { return slices.Contains(names, name) })
+func (s *sample) addSyncs(ctx context.Context, conn *bus.Conn, kinds control.Kinds, partitions int) error {
+	for _, kind := range kinds {
+		if kind.Supplied == nil {
+			continue
+		}
+		stored, err := kind.Supplied(ctx, conn)
+		if err != nil {
+			return err
+		}
+		for scope, names := range stored {
+			s.traits.supply(scope, func(name string) bool { return slices.Contains(names, name) })
+		}
 	}
 	for p := range partitions {
 		m, err := leader.Get(ctx, conn.NATS(), subject.LogStream(p), leader.Query{Last: subject.Log(p, subject.KindTraits)})

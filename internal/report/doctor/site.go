@@ -233,7 +233,7 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 		misread := latest.reading.Misreadings()
 		history.AddEditLosses(ctx, conn, definitions, misread)
 		r.findings = append(r.findings, latest.findings(misread)...)
-		r.findings = append(r.findings, r.keyFindings(ctx, conn, installation.Partitions, latest)...)
+		r.findings = append(r.findings, r.keyFindings(ctx, conn, s.control.Kinds(), installation.Partitions, latest)...)
 	}
 	return r, nil
 }

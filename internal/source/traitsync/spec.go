@@ -114,7 +114,7 @@ func tablesOf(document []byte) map[string]tableSpec {
 const recreationRisk = "its first run sends every row, which overwrites newer values from other sources, such as an opt-out sent by identify"
 
 func resourceKind(needsKey bool) control.Kind {
-	return control.Kind{Name: syncs.Kind, Admin: true, RecreationRisk: recreationRisk, Parse: func(file string, src []byte) (control.Spec, error) {
+	return control.Kind{Supplied: supplied, Name: syncs.Kind, Admin: true, RecreationRisk: recreationRisk, Parse: func(file string, src []byte) (control.Spec, error) {
 		s, err := decodeSpec(src)
 		if err == nil {
 			err = s.check(needsKey)

@@ -6,8 +6,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// Supplied returns the names of the traits that the stored syncs read in their last runs, by entity. Users have "".
-func Supplied(ctx context.Context, conn *bus.Conn) (map[string][]string, error) {
+// supplied returns the names of the traits that the stored syncs read in their last runs, by entity. Users have "".
+func supplied(ctx context.Context, conn *bus.Conn) (map[string][]string, error) {
 	ids, err := conn.SyncStates(ctx)
 	if err != nil {
 		return nil, err

@@ -72,6 +72,7 @@
 //	group_scheduler.go                         runs a request as a job; holds back the users of earlier jobs
 //	group_job.go                 nodeJobs      a node's jobs, and its wait for them when it stops
 //	group_handover.go            claim         how a term learns of earlier jobs, follows and adopts them
+//	group_peers.go                             the nodes' requests and responses about their jobs
 //	group_readahead.go           readAhead     one check for erasure for many waiting transitions
 //
 // Campaigns (rule 32):
@@ -83,7 +84,8 @@
 //
 // Dead letters (rule 39):
 //
-//	deadletter_redrive.go        redrive       attempts them again, in rounds
+//	deadletter_redrive.go        redrive       attempts them again
+//	deadletter_rounds.go         Redriven      repeats a redrive, and sums its results
 //	deadletter_redrive_group.go  groupRedrive  a group's redrive, which outlasts its call
 //	deadletter_discard.go                      removes them unsent
 //	deadletter_advisories.go                   deletes the false ones, which the server has terminated

@@ -88,7 +88,8 @@ func (c *Comparison) setDetails(link int, details string) {
 // linkOf returns the link of the entry that a snapshot's record names, or 0 if the stream ends with no such entry.
 func (c *Comparison) linkOf(first int64, r *Register) int {
 	i := c.find(first, c.number(RegisterKey{Audience: r.Audience, Shadow: r.Shadow}))
-	if stored := c.links[i].sequence; stored != 0 && stored != uint32(r.Sequence) {
+	stored, named := c.links[i].sequence, uint32(r.Sequence)
+	if stored != 0 && stored != named {
 		return 0
 	}
 	return i

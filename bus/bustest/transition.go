@@ -194,9 +194,9 @@ func registersAreCompared(t *tester) {
 	member := func(key membership.UserKey, registers ...partition.Register) {
 		t.save(1, key, partition.EncodeSnapshot(&partition.Snapshot{Registers: registers, State: []byte("state")}), 0)
 	}
-	entered := partition.Register{Audience: "vip", Sequence: 1, N: 1, Kind: membership.Entered}
+	entered := partition.Register{Audience: "vip", N: 1, Kind: membership.Entered}
 	agreed, unstored, unheld, unknown := keys[0], keys[1], keys[2], keys[3]
-	t.mustPublish(register(agreed), 0, 1, 100)
+	entered.Sequence = t.mustPublish(register(agreed), 0, 1, 100)
 	member(agreed, entered)
 	member(unstored, entered)
 	t.mustPublish(register(unheld), 0, 1, 100)

@@ -3,7 +3,6 @@ package feed_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,10 +25,10 @@ const viewer = "audience: viewer\nwhen: {event: Product Viewed, within: 1d}\n"
 // bothWays returns two gateways of one installation: one that only asks actors, and one that only reads the stream.
 func bothWays(t *testing.T) (actor, stream *site) {
 	t.Helper()
-	actor = start(t)
+	actor = startWith(t, serveHTTP2) // a closed page then stops counting toward its visitor's limit at once
 	actor.feed.BlockSearches()
 	actor.Apply(viewer + "---\n" + risk + hidden)
-	stream = serveFeed(t, actor.Installation, actor.Node.Conn().NATS(), httptest.NewServer)
+	stream = serveFeed(t, actor.Installation, actor.Node.Conn().NATS(), serveHTTP2)
 	stream.feed.SkipActors()
 	return actor, stream
 }

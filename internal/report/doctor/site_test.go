@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/report/doctor"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -36,7 +37,7 @@ func startShop(t *testing.T, documents string, allowed ...string) *shop {
 		testutil.Must(t, policy.AllowPrivateHost(host))
 	}
 	c := node.Config{
-		Kinds:           control.Kinds{catalog.Resource(), catalog.ChannelResource()},
+		Kinds:           control.Kinds{catalog.Resource(), traitsync.Resource(), catalog.ChannelResource()},
 		OpenDestination: func(cfg preset.Config) (preset.Sender, error) { return catalog.Open(cfg, policy) },
 	}
 	s := &shop{Node: testnode.Start(t, c), t: t}

@@ -41,8 +41,8 @@ func testDemo(t *testing.T, start func(*testing.T) driver) {
 
 	p.open(console)
 	p.click(link("Campaigns"))
-	p.await(`Unpaid cart Running inbox [1-9]`)
-	p.click(link("Unpaid cart"))
+	p.await(`Come back Running inbox [1-9]`)
+	p.click(link("Come back"))
 	p.await(`by day Messages [1-9]`)
 }
 
@@ -54,7 +54,7 @@ func launchCampaign(p page) {
 	p.fill(field("Name"), "Come back")
 	p.clickUntil(button("Launch"), "Launch anyway")
 	p.click(button("Launch anyway"))
-	p.await(`Unpaid cart Running`)
+	p.await(`Come back Running`)
 }
 
 // showBannerAcrossFailover kills the visitor's node between the three views that the banner needs.

@@ -20,7 +20,7 @@ import (
 // subscription is one process's use of a destination's consumer. It stands by, or has one term.
 //
 // Three kinds of goroutine share it: the puller calls receive, supervise polls the consumer, and each request calls
-// settle. Whoever needs both mutexes takes the subscription's before the scheduler's.
+// settle. A caller that needs both mutexes takes the subscription's before the scheduler's.
 type subscription struct {
 	*Engine
 	consumer jetstream.Consumer

@@ -76,7 +76,9 @@ func (dr *drainer) finish() {
 		return
 	case !dr.saved && (len(dr.m.checkpoints.dirty) > 0 || dr.m.checkpoints.wanted(dr.m.log.floor())):
 		dr.m.checkpoints.startFinalRound()
-		return
+		if dr.m.checkpoints.round != nil { // it has ended already if all its users were saved
+			return
+		}
 	}
 	dr.saved = true
 	if len(dr.m.eraser.byKey) == 0 {

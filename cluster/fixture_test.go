@@ -117,6 +117,7 @@ func (s *testServers) start(i int) {
 		s.t.Cleanup(func() { s.stop(i) })
 	}
 	s.servers[i] = srv
+	srv.SetLogger(fatalLog{s.t}, false, false)
 	srv.Start()
 	if !srv.ReadyForConnections(time.Minute) {
 		s.t.Fatal("the server is not ready")
@@ -129,6 +130,16 @@ func (s *testServers) start(i int) {
 		}
 	}
 }
+
+// fatalLog logs only why a server cannot run.
+type fatalLog struct{ t *testing.T }
+
+func (l fatalLog) Fatalf(format string, v ...any) { l.t.Logf(format, v...) }
+func (fatalLog) Errorf(string, ...any)            {}
+func (fatalLog) Warnf(string, ...any)             {}
+func (fatalLog) Noticef(string, ...any)           {}
+func (fatalLog) Debugf(string, ...any)            {}
+func (fatalLog) Tracef(string, ...any)            {}
 
 func (s *testServers) stop(i int) {
 	s.servers[i].Shutdown()

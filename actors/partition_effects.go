@@ -74,6 +74,7 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	switch e := e.(type) {
 	case partition.Publish:
 		a.published++
+		a.stats.members.publish(e)
 		bus.Publish(e, a.callbacks.published)
 	case partition.ReadSnapshot:
 		a.stats.loads.Add(1)

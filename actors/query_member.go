@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -18,6 +20,9 @@ const (
 	recordPollMax = 20 * time.Millisecond
 )
 
+// ackWaitMax bounds a look-up's wait for an acknowledgement. It is well below the npm package's timeout of 200 ms.
+const ackWaitMax = 50 * time.Millisecond
+
 // recordedMember is what a user's membership record says.
 type recordedMember struct {
 	since  int64 // 0 for a non-member
@@ -25,9 +30,44 @@ type recordedMember struct {
 	err    error
 }
 
-// LoadMember is [Node.Member] that does not need the member index. While that is incomplete, it loads the user
-// and reads their membership record, which is what the index will hold.
+// LoadMember is [Node.Member] that does not need the member index, and includes a transition that a subscriber has
+// received before the owner has its acknowledgement.
+//
+// It waits for that acknowledgement, so that counts and the stream agree with the result. If that is late, the
+// transition counts anyway: it follows from the log, so any owner will store it (rule 1).
 func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, key membership.UserKey) (int64, error) {
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		return 0, err
+	}
+	index := &n.stats[subject.Partition(token, len(n.stats))].members
+	sent, late := index.awaitAck(ctx, partition.RegisterKey{Audience: audience, Key: key})
+	since, err := n.acknowledgedMember(ctx, audience, key)
+	if late && err == nil {
+		return sent.since, nil
+	}
+	return since, err
+}
+
+// awaitAck waits for the record's transition that is in flight now, and not for later ones.
+func (r *memberIndex) awaitAck(ctx context.Context, record partition.RegisterKey) (sent sentTransition, late bool) {
+	sent, inFlight := r.unacknowledged(record)
+	if !inFlight {
+		return sent, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, ackWaitMax)
+	defer cancel()
+	for attempt := 0; retry.Sleep(ctx, retry.Backoff(attempt, recordPollMin, recordPollMax)) == nil; attempt++ {
+		if current, inFlight := r.unacknowledged(record); !inFlight || current != sent {
+			return sent, false
+		}
+	}
+	return sent, true
+}
+
+// acknowledgedMember reads the member index. While that is incomplete, it loads the user and reads their membership
+// record, which is what the index will hold.
+func (n *Node) acknowledgedMember(ctx context.Context, audience membership.AudienceKey, key membership.UserKey) (int64, error) {
 	since, err := n.Member(audience, key)
 	if !errors.Is(err, ErrUnavailable) {
 		return since, err

@@ -176,3 +176,37 @@ func TestMemberWhoLoadsDuringTheScanIsInTheIndex(t *testing.T) {
 		wantMember("after her exit", false)
 	})
 }
+
+// A subscriber can receive a transition, and look its user up, before the owner has the acknowledgement.
+func TestLoadMemberIncludesUnacknowledgedTransition(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestBus(t, 1, toggle)
+		acks := make(chan func(), 1)
+		b.latePublish = func(ack func()) { acks <- ack }
+		n := begin(t, config(b, 1))
+		defer drain(t, n)
+		lookUp := func(key membership.UserKey, want bool, within time.Duration) {
+			t.Helper()
+			began := time.Now()
+			since, err := n.LoadMember(t.Context(), "switched-on", key)
+			if took := time.Since(began); err != nil || (since != 0) != want || took > within {
+				t.Errorf("%s: got an entry at %d, %v after %v, want a member: %t within %v", key, since, err, took, want, within)
+			}
+		}
+		for _, member := range []bool{true, false} {
+			b.setTrait(t, "ann", member)
+			ack := <-acks
+			lookUp("bob", false, 0)
+			lookUp("ann", member, 100*time.Millisecond)
+
+			time.AfterFunc(2*time.Millisecond, ack)
+			lookUp("ann", member, 10*time.Millisecond)
+			if count, _, err := n.Page([]int{0}, Whom{Audience: "switched-on"}, "", 1); err != nil || (count == 1) != member {
+				t.Errorf("after the look-up: got %d members, %v, want a member: %t", count, err, member)
+			}
+			lookUp("ann", member, 0)
+			pass(time.Second)
+		}
+	})
+}

@@ -44,6 +44,14 @@ type memberIndex struct {
 	set        *rules.RuleSet // the active rule set, or nil
 	audiences  map[indexedKey]*indexedAudience
 	snapshotMu sync.Mutex // serializes snapshots, which are taken under the read lock
+	// inFlight has the transitions that were published, until the machine reports their records' next move.
+	inFlight map[partition.RegisterKey]sentTransition
+}
+
+// sentTransition is a transition that subscribers may have, although its owner has no acknowledgement.
+type sentTransition struct {
+	position membership.Position
+	since    int64 // 0 for an exit
 }
 
 // indexedKey names an audience's members. Only callers that ask for shadows see those of a shadow audience.
@@ -66,6 +74,7 @@ func (r *memberIndex) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.complete, r.set = false, nil
+	r.inFlight = make(map[partition.RegisterKey]sentTransition)
 	if r.audiences == nil {
 		r.audiences = make(map[indexedKey]*indexedAudience)
 	}
@@ -86,9 +95,29 @@ func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
 	r.mu.Unlock()
 }
 
+// publish must be called before the transition is sent.
+func (r *memberIndex) publish(p partition.Publish) {
+	sent := sentTransition{position: p.Transition.Position}
+	if p.Transition.Kind == membership.Entered {
+		sent.since = sent.position.At
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.inFlight[p.Register] = sent
+}
+
+// unacknowledged returns a record's transition that is in flight, if there is one.
+func (r *memberIndex) unacknowledged(record partition.RegisterKey) (sentTransition, bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	sent, ok := r.inFlight[record]
+	return sent, ok
+}
+
 func (r *memberIndex) move(m partition.Move) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	delete(r.inFlight, partition.RegisterKey{Audience: m.Audience, Key: m.Key, Shadow: m.Shadow})
 	key := indexedKey{m.Audience, m.Shadow}
 	a := r.audiences[key]
 	if a == nil {

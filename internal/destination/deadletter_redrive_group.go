@@ -22,12 +22,14 @@ const (
 	// redriveProgressEvery is how often a redrive renews its hold on the dead letters that it has fetched.
 	redriveProgressEvery = deadLetterAckWait / 3
 
-	busyUserAdvice = "a worker is busy with another transition of the same user; redrive again when it has finished"
+	busyUserAdvice    = "a worker is busy with another transition of the same user; redrive again when it has finished"
+	interruptedAdvice = "the node stopped, or another node took over the group; redrive again"
 )
 
 // groupRedrive is a group's redrive on one node.
 type groupRedrive struct {
 	*redrive
+	tenure   context.Context // of its claim
 	stop     context.CancelFunc
 	attended atomic.Bool // a call is waiting for it
 	// elsewhere counts the jobs of other nodes' redrives when this one began.
@@ -78,7 +80,7 @@ func (s *Service) startRedrive(ctx context.Context, e *Engine, tried []uint64) (
 		return nil, err
 	}
 	running, stop := context.WithCancel(c.tenure)
-	r := &groupRedrive{redrive: opened, stop: stop, done: make(chan struct{})}
+	r := &groupRedrive{redrive: opened, tenure: c.tenure, stop: stop, done: make(chan struct{})}
 	r.attended.Store(true)
 	r.noteJobs(c, s.id)
 	s.jobs.spawn(func() {
@@ -185,6 +187,8 @@ func (r *groupRedrive) report() Redriven {
 	switch {
 	case r.leftOut.Load():
 		result.LastError = cmp.Or(result.LastError, busyUserAdvice)
+	case result.Untried > result.Running && r.tenure.Err() != nil:
+		result.LastError = cmp.Or(result.LastError, interruptedAdvice)
 	case result.Untried > 0 && total.Sent+total.Failed+result.Running == 0:
 		result.LastError = "no worker has acknowledged one; check that the group's workers run"
 	}

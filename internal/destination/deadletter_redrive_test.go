@@ -3,15 +3,12 @@ package destination
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -50,15 +47,12 @@ func TestRedriveSendsNothingSupersededOrErased(t *testing.T) {
 func TestTriggersRedriveWaitsForAnExitInTheBacklog(t *testing.T) {
 	simulateJobs(t, jobFields+", mode: trigger", func(c *jobCluster) {
 		var behind atomic.Bool
-		_, err := c.nc.Subscribe(SubjectCaughtUp, func(m *nats.Msg) {
-			response := CaughtUp{Partitions: 1}
+		c.playBarrier(func() CaughtUp {
 			if behind.Load() {
-				response.Behind = BehindPartition
+				return CaughtUp{Behind: BehindPartition}
 			}
-			body, _ := json.Marshal(response)
-			_ = m.Respond(body)
+			return CaughtUp{}
 		})
-		testutil.Must(c, err)
 		a := c.start("a")
 		c.deadLetter("ann")
 
@@ -187,6 +181,54 @@ func TestGroupsRedriveLeavesOutAUserWhoseJobRunsOnAnotherNode(t *testing.T) {
 		round = c.redrive(b)
 		c.reply(c.take("ann entered"), work.Ack)
 		c.expectRound(round, "1 sent")
+	})
+}
+
+func TestGroupsRedriveSaysThatAnotherNodeHasEndedIt(t *testing.T) {
+	simulateJobs(t, jobFields, func(c *jobCluster) {
+		a := c.start("a")
+		c.deadLetter("ann")
+		b := c.start("b")
+		round := c.redrive(a)
+		pass(time.Second)
+		b.claimGroup(c.Context(), &c.destination(b).Config, nil, time.Now())
+		if got := c.expectRound(round, "0 sent, 1 not tried"); got.LastError != interruptedAdvice {
+			c.Errorf("got the reason %q, want %q", got.LastError, interruptedAdvice)
+		}
+	})
+}
+
+// Rule 40b.
+func TestCampaignsRedriveEndsAtAnEditOfItsChannel(t *testing.T) {
+	simulateJobs(t, jobFields, func(c *jobCluster) {
+		const channel = `{channel: email, to: http, url: "https://receiver.invalid", consent: none, address: {trait: %s}}`
+		c.applyText(fmt.Sprintf(channel, "email"))
+		c.apply("audience: cart, channel: email")
+		var behind, accepting atomic.Bool
+		c.playBarrier(func() CaughtUp {
+			if behind.Load() {
+				return CaughtUp{Behind: BehindPartition}
+			}
+			return CaughtUp{}
+		})
+		c.receiver = jobReceiver(func(string) error {
+			if !accepting.Load() {
+				return errors.New("refused")
+			}
+			return nil
+		})
+		a := c.start("a")
+		c.toggle("ann")
+		pass(time.Second)
+		accepting.Store(true)
+
+		behind.Store(true)
+		round := c.redrive(a)
+		pass(time.Second)
+		c.applyText(fmt.Sprintf(channel, "verified_email"))
+		behind.Store(false)
+		c.expectRound(round, "0 sent, 1 not tried")
+		c.expectRound(c.redrive(a), "1 sent")
 	})
 }
 

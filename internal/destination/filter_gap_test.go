@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // gapRig is a trigger whose barrier reports gaps.
@@ -153,6 +155,23 @@ func TestHeldEntryDoesNotDelayItsUser(t *testing.T) {
 			if sent, _ := d.transition(); g.ids[i] != sent.ID() {
 				t.Errorf("request %d is not the entry into %s", i, d.Audience)
 			}
+		}
+	})
+}
+
+// Rule 38b.
+func TestHeldEntriesEnlargeTheWindow(t *testing.T) {
+	simulateJobs(t, jobFields+", mode: trigger", func(c *jobCluster) {
+		began := time.Now()
+		c.playBarrier(func() CaughtUp { return CaughtUp{Gaps: &intake.State{OpenSince: began, Now: time.Now()}} })
+		a := c.start("a")
+		c.cause = usher.CauseDeadline
+		c.toggle("ann", "bob", "cy")
+		c.expectNoWork(3 * time.Second)
+		consumer, err := c.js.Consumer(c.Context(), subject.StreamTransitions, c.destination(a).durable())
+		testutil.Must(c, err)
+		if got, want := consumer.CachedInfo().Config.MaxAckPending, windowMin+3; got != want {
+			c.Errorf("got a window of %d, want %d", got, want)
 		}
 	})
 }

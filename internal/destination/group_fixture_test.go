@@ -1,10 +1,10 @@
 package destination
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -43,24 +43,16 @@ type jobCluster struct {
 	receiver preset.Sender  // of a destination that is no group
 	stored   map[string]int // transitions, by subject
 	first    uint64         // the sequence of the first transition
+	cause    usher.Cause    // of the next transitions; default: an event
 
 	mu    sync.Mutex
 	peers []string
 }
 
 // simulateJobs runs a test with a destination that has these fields, and no node yet.
-//
-// The test cannot be parallel: NATS's packages have a global ticker and a pool of timers, and neither may cross the
-// border of a synctest bubble.
 func simulateJobs(t *testing.T, fields string, test func(*jobCluster)) {
 	t.Helper()
-	emptyPools := func() {
-		runtime.GC()
-		runtime.GC() // a sync.Pool survives one collection
-	}
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, func(t *testing.T) {
+	simulateNATS(t, func(t *testing.T) {
 		server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
 		testutil.Must(t, err)
 		t.Cleanup(func() {
@@ -79,7 +71,7 @@ func simulateJobs(t *testing.T, fields string, test func(*jobCluster)) {
 		transitions, err := c.js.Stream(t.Context(), subject.StreamTransitions)
 		testutil.Must(t, err)
 		c.first = transitions.CachedInfo().State.LastSeq + 1
-		c.control = control.New(conn, control.Config{Kinds: control.Kinds{catalog.Resource()}})
+		c.control = control.New(conn, control.Config{Kinds: control.Kinds{catalog.Resource(), catalog.ChannelResource()}})
 		c.apply(fields)
 		test(c)
 	})
@@ -89,8 +81,12 @@ func simulateJobs(t *testing.T, fields string, test func(*jobCluster)) {
 func (c *jobCluster) apply(fields string) {
 	c.Helper()
 	const audiences = "---\n{audience: cart, when: {event: Added}}\n---\n{audience: vip, when: {event: Paid}}\n"
-	text := fmt.Appendf(nil, "%s---\n{destination: %s, %s}\n", audiences, jobGroup, fields)
-	documents, err := c.control.Kinds().Parse(map[string][]byte{"test.yaml": text})
+	c.applyText(fmt.Sprintf("%s---\n{destination: %s, %s}\n", audiences, jobGroup, fields))
+}
+
+func (c *jobCluster) applyText(text string) {
+	c.Helper()
+	documents, err := c.control.Kinds().Parse(map[string][]byte{"test.yaml": []byte(text)})
 	testutil.Must(c, err)
 	c.change(&control.Request{Documents: documents})
 }
@@ -116,6 +112,9 @@ func (c *jobCluster) start(name string) *jobNode {
 		Peers: c.listPeers,
 		Self:  func() string { return name },
 		Open:  func(preset.Config) (preset.Sender, error) { return c.receiver, nil },
+		Recipient: func(_ context.Context, r RecipientRequest) (*Recipient, error) {
+			return &Recipient{UserID: string(r.Key)}, nil
+		},
 	})
 	var running sync.WaitGroup
 	running.Go(func() { n.Run(c.Context()) })
@@ -157,6 +156,18 @@ func (c *jobCluster) playPeer(respond func(*jobsRequest) jobsResponse) {
 	testutil.Must(c, err)
 }
 
+// playBarrier responds to triggers as the partitions' owners would.
+func (c *jobCluster) playBarrier(respond func() CaughtUp) {
+	c.Helper()
+	_, err := c.nc.Subscribe(SubjectCaughtUp, func(m *nats.Msg) {
+		response := respond()
+		response.Partitions = 1
+		body, _ := json.Marshal(response)
+		_ = m.Respond(body)
+	})
+	testutil.Must(c, err)
+}
+
 // toggle makes each user enter or leave the audience cart.
 func (c *jobCluster) toggle(users ...string) {
 	c.Helper()
@@ -172,8 +183,8 @@ func (c *jobCluster) toggleIn(audience, user string) {
 	n := c.stored[to]
 	kind := []usher.TransitionType{usher.Exited, usher.Entered}[n%2]
 	_, err := c.js.Publish(c.Context(), to, fmt.Appendf(nil,
-		`{"type":%q,"audience":%q,"version":1,"key":%q,"userId":%q,"n":%d,"position":"1-%d-0","at":%q,"cause":"event"}`,
-		kind, audience, user, user, n, n, time.Now().Format(time.RFC3339Nano)))
+		`{"type":%q,"audience":%q,"version":1,"key":%q,"userId":%q,"n":%d,"position":"1-%d-0","at":%q,"cause":%q}`,
+		kind, audience, user, user, n, n, time.Now().Format(time.RFC3339Nano), cmp.Or(c.cause, usher.CauseEvent)))
 	testutil.Must(c, err)
 }
 

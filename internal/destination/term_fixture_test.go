@@ -42,9 +42,14 @@ type termSite struct {
 	requests []string // each as "node: key type", in the order of their starts
 }
 
-// withTermSite runs a test, which must not be parallel: the server and its client have global timers and channels,
-// which only one clock may use at a time.
 func withTermSite(t *testing.T, test func(*testing.T, *termSite)) {
+	t.Helper()
+	simulateNATS(t, func(t *testing.T) { test(t, newTermSite(t)) })
+}
+
+// simulateNATS runs a test, which must not be parallel: the server and its client have global timers and channels,
+// which only one clock may use at a time.
+func simulateNATS(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	emptyPools := func() { // a sync.Pool keeps a timer for one collection
 		runtime.GC()
@@ -52,7 +57,7 @@ func withTermSite(t *testing.T, test func(*testing.T, *termSite)) {
 	}
 	emptyPools()
 	defer emptyPools()
-	synctest.Test(t, func(t *testing.T) { test(t, newTermSite(t)) })
+	synctest.Test(t, test)
 }
 
 func newTermSite(t *testing.T) *termSite {

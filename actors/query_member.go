@@ -41,28 +41,37 @@ func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, 
 		return 0, err
 	}
 	index := &n.stats[subject.Partition(token, len(n.stats))].members
-	sent, late := index.awaitAck(ctx, partition.RegisterKey{Audience: audience, Key: key})
-	since, err := n.acknowledgedMember(ctx, audience, key)
-	if late && err == nil {
-		return sent.since, nil
+	record := partition.RegisterKey{Audience: audience, Key: key}
+	sent, inFlight := index.unacknowledged(record)
+	unacknowledged := func() bool {
+		current, inFlight := index.unacknowledged(record)
+		return inFlight && current.position == sent.position
 	}
-	return since, err
-}
-
-// awaitAck waits for the record's transition that is in flight now, and not for later ones.
-func (r *memberIndex) awaitAck(ctx context.Context, record partition.RegisterKey) (sent sentTransition, late bool) {
-	sent, inFlight := r.unacknowledged(record)
-	if !inFlight {
-		return sent, false
-	}
-	ctx, cancel := context.WithTimeout(ctx, ackWaitMax)
-	defer cancel()
-	for attempt := 0; retry.Sleep(ctx, retry.Backoff(attempt, recordPollMin, recordPollMax)) == nil; attempt++ {
-		if current, inFlight := r.unacknowledged(record); !inFlight || current != sent {
-			return sent, false
+	if inFlight && !n.awaitAck(ctx, key, sent.deferrable, unacknowledged) {
+		if _, err := n.acknowledgedMember(ctx, audience, key); err != nil { // for example, the lease has expired
+			return 0, err
+		}
+		if unacknowledged() {
+			return sent.since, nil
 		}
 	}
-	return sent, true
+	return n.acknowledgedMember(ctx, audience, key)
+}
+
+// awaitAck reports whether a user's transition is acknowledged within ackWaitMax.
+func (n *Node) awaitAck(ctx context.Context, key membership.UserKey, deferrable bool, unacknowledged func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, ackWaitMax)
+	defer cancel()
+	if deferrable {
+		nothing := func(*userActor, *inspectUser) any { return struct{}{} }
+		_, _ = n.queryUser(ctx, &userQuery{key: key, read: nothing}) // any query expedites it; a failure only delays it
+	}
+	for attempt := 0; unacknowledged(); attempt++ {
+		if retry.Sleep(ctx, retry.Backoff(attempt, recordPollMin, recordPollMax)) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // acknowledgedMember reads the member index. While that is incomplete, it loads the user and reads their membership

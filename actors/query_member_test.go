@@ -210,3 +210,56 @@ func TestLoadMemberIncludesUnacknowledgedTransition(t *testing.T) {
 		}
 	})
 }
+
+func TestLoadMemberPrefersWhatWasStoredWhileItWaited(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		keys := userKeys(1)
+		n, finish := restartBeforeScan(t, keys, false)
+		defer drain(t, n)
+		defer finish()
+		b := n.config.Bus.(*slowScanBus)
+		b.latePublish = func(ack func()) { time.AfterFunc(ackWaitMax+10*time.Millisecond, ack) }
+		b.setTrait(t, keys[0], true)
+		b.setTrait(t, keys[0], false)
+		synctest.Wait()
+		if since, err := n.LoadMember(t.Context(), "switched-on", keys[0]); err != nil || since != 0 {
+			t.Errorf("got an entry at %d, %v, want the exit that followed it", since, err)
+		}
+	})
+}
+
+// deferringBus holds back one deferrable publish until it is expedited.
+type deferringBus struct {
+	*testBus
+	deferred chan func()
+}
+
+func (b *deferringBus) Publish(p partition.Publish, done func(partition.Published)) {
+	if p.Deferrable {
+		b.deferred <- func() { b.testBus.Publish(p, done) }
+		return
+	}
+	b.testBus.Publish(p, done)
+}
+
+func (b *deferringBus) Expedite(partition.Expedite) { (<-b.deferred)() }
+
+func TestLoadMemberExpeditesDeferredTransition(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &deferringBus{testBus: newTestBus(t, 1, toggle), deferred: make(chan func(), 1)}
+		n := begin(t, config(b, 1))
+		defer drain(t, n)
+		b.setTrait(t, "ann", true)
+		b.setTrait(t, "ann", false)
+		synctest.Wait()
+		if len(b.deferred) != 1 {
+			t.Fatal("the exit is not deferred")
+		}
+		since, err := n.LoadMember(t.Context(), "switched-on", "ann")
+		if stored := len(b.transitions()); err != nil || since != 0 || stored != 2 {
+			t.Errorf("got an entry at %d, %v and %d transitions, want the exit stored as the second", since, err, stored)
+		}
+	})
+}

@@ -76,7 +76,7 @@ func (dr *drainer) finish() {
 		return
 	case !dr.saved && (len(dr.m.checkpoints.dirty) > 0 || dr.m.checkpoints.wanted(dr.m.log.floor())):
 		dr.m.checkpoints.startFinalRound()
-		if dr.m.checkpoints.round != nil { // it has ended already if all its users were saved
+		if dr.m.checkpoints.round != nil { // it has ended already if it had nothing to write
 			return
 		}
 	}

@@ -351,8 +351,8 @@ func TestCampaignsShareTheRateWithoutRestarts(t *testing.T) {
 	s.track("b", "bob")
 	// An old event is skipped on arrival, so its outcome shows that the campaign has read bob's entry.
 	s.until("bob's entry is stored", func() bool {
-		member, err := s.client.IsMember(t.Context(), "b", "bob")
-		return err == nil && member
+		members, err := s.client.Count(t.Context(), "b")
+		return err == nil && members == 1
 	})
 	s.send("old", `{"event":"b","userId":"old","timestamp":%q}`, time.Now().Add(-48*time.Hour).Format(time.RFC3339))
 	s.ends("b", "old", "imported")

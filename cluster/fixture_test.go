@@ -37,13 +37,20 @@ type testServers struct {
 	board   *holdings
 }
 
+// newTestServer lets the kernel choose the port, so nothing can take it first. A server that restarts needs a freePort.
 func newTestServer(t *testing.T) *testServers {
 	t.Helper()
+	return newTestServerAt(t, server.RANDOM_PORT)
+}
+
+func newTestServerAt(t *testing.T, port int) *testServers {
+	t.Helper()
 	s := &testServers{t: t, board: newHoldings()}
-	s.options = []*server.Options{{Host: "127.0.0.1", Port: freePort(t), JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true}}
+	s.options = []*server.Options{{Host: "127.0.0.1", Port: port, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true}}
 	s.accounts(s.options[0])
 	s.servers = []*server.Server{nil}
 	s.start(0)
+	s.options[0].Port = s.servers[0].Addr().(*net.TCPAddr).Port
 	s.install(1)
 	return s
 }

@@ -119,7 +119,7 @@ func TestLeaseRunsOutAlone(t *testing.T) {
 
 func TestServerRestartEvictsNobody(t *testing.T) {
 	t.Parallel()
-	s := newTestServer(t)
+	s := newTestServerAt(t, freePort(t))
 	a, b, c := s.joinNode("a", nil), s.joinNode("b", nil), s.joinNode("c", nil)
 	seats := []*testNode{a, b, c}
 	await(t, "three share", func() bool { return s.board.placed(seats...) && a.knows(seats...) })

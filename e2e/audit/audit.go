@@ -119,9 +119,10 @@ type step struct {
 // lateBackfill locates backfilled anonymous history that arrived after its rule change, and has the link that
 // brought it.
 type lateBackfill struct {
-	seq   uint64
-	at    int64
-	along link
+	seq      uint64
+	at       int64
+	along    link
+	revision uint64
 }
 
 // timeline is a partition's decoded log, indexed by key.
@@ -305,7 +306,7 @@ func (tl *timeline) addTransfer(s step) error {
 	to, along := h.to, h.along
 	if err == nil && from.position.At < 0 {
 		if from.position.Seq <= tl.ruleSets[len(tl.ruleSets)-1].revision {
-			tl.late[to] = append(tl.late[to], lateBackfill{s.message.Seq, s.at, along})
+			tl.late[to] = append(tl.late[to], lateBackfill{s.message.Seq, s.at, along, from.position.Seq})
 			along = link{} // the rule change has already read the log
 		}
 		of := tl.remoteLinksFor(from.position.Seq)

@@ -52,6 +52,17 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 	}
 }
 
+// backfilledBy returns the identities of the conditions that a revision has backfilled in this log.
+func (tl *timeline) backfilledBy(revision uint64) map[string]bool {
+	conditions := make(map[string]bool)
+	if i := slices.IndexFunc(tl.ruleSets, func(f *ruleSet) bool { return f.revision == revision }); i >= 0 {
+		for id := range tl.ruleSets[i].plan.conditions {
+			conditions[id] = true
+		}
+	}
+	return conditions
+}
+
 // backfillConditions gives the new conditions their backfilled events. It runs before the evaluation under
 // the new rules.
 func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {

@@ -296,16 +296,25 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 // followRules applies the rule changes before a sequence, and the backfills that arrived too late for them.
 func (k *keyAudit) followRules(tl *timeline, seq uint64) {
 	for k.current+1 < len(tl.ruleSets) && tl.ruleSets[k.current+1].seq < seq {
+		k.takeLateBackfills(tl, tl.ruleSets[k.current+1].seq)
 		k.current++
 		rules := tl.ruleSets[k.current]
 		if k.change(tl.cfg, rules, tl.steps[k.key]); rules.undeclared {
 			*k = *k.recreate(tl.cfg, rules, rules.at, rules.seq)
 		}
 	}
+	k.takeLateBackfills(tl, seq)
+}
+
+// takeLateBackfills applies those before a sequence. The auditor does not read their events, so the conditions that
+// they fill are inexact, even for a key that had no history at the change.
+func (k *keyAudit) takeLateBackfills(tl *timeline, seq uint64) {
 	for late := tl.late[k.key]; k.late < len(late) && late[k.late].seq < seq; k.late++ {
 		// A key without a history ignores it, and so does one that may have expired since the link.
 		if l := late[k.late]; len(k.list) > 0 && (tl.cfg.Forget == 0 || l.at-l.along.at < int64(tl.cfg.Forget)) {
 			k.rank = max(k.rank, l.along.rank)
+			k.markInexact(tl.backfilledBy(l.revision))
+			k.markDependents()
 		}
 	}
 }

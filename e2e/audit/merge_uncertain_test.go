@@ -1,6 +1,11 @@
 package audit
 
-import "testing"
+import (
+	"math"
+	"testing"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
 
 // TestCountedSessionAfterBridging gives a key nine sessions, of which a late event joins the
 // last two. If the first is a day old by then, a state only counts it, and may have no history
@@ -39,6 +44,38 @@ func TestCountedSessionAfterBridging(t *testing.T) {
 		}
 		if sent := k.applyLink(link{to: "ada", at: hour}, true); (len(sent) == 0) != c.counted {
 			t.Errorf("%s: %d histories are demanded", name, len(sent))
+		}
+	}
+}
+
+// A key has no history at a rule change. It takes a late backfill only if it has got one since, and only for the new
+// conditions.
+func TestLateBackfillOfAKeyThatWasEmptyAtTheChange(t *testing.T) {
+	did := func(event string) audience.Condition {
+		return &audience.Count{
+			Match:  audience.Match{Call: audience.Track, Names: []string{event}},
+			Count:  []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
+			Within: audience.Window{Lifetime: true},
+		}
+	}
+	defs := []audience.Versioned{
+		{Version: 1, Definition: &audience.Definition{Audience: "kept", When: did("Viewed")}},
+		{Version: 1, Definition: &audience.Definition{Audience: "added", When: did("Paid")}},
+	}
+	const changeSeq, eventSeq = 1, 3
+	for backfillSeq, want := range map[uint64]bool{eventSeq - 1: false, eventSeq + 1: true} {
+		tl := newTimeline(&Config{}, nil, map[uint64][]audience.Versioned{0: defs[:1]})
+		change := newRuleSet(tl.ruleSets[0], 1, changeSeq, 10, defs)
+		change.planBackfill(tl.ruleSets[0], 0, defs)
+		tl.ruleSets = append(tl.ruleSets, change)
+		tl.late["ann"] = []lateBackfill{{seq: backfillSeq, at: 20, revision: 1}}
+
+		k := newKeyAudit("ann", tl.cfg, tl.ruleSets[0])
+		k.followRules(tl, eventSeq)
+		k.apply(step{message: &Message{Seq: eventSeq}, at: 20, body: &body{key: "ann", userID: "ann", timestamp: 20}})
+		k.followRules(tl, math.MaxUint64)
+		if added, kept := k.isUncertain("added"), k.isUncertain("kept"); added != want || kept {
+			t.Errorf("backfill at %d: got the added audience uncertain: %t, the kept one: %t, want %t and false", backfillSeq, added, kept, want)
 		}
 	}
 }

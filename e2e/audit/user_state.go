@@ -231,7 +231,6 @@ func (k *keyAudit) apply(s step) []transfer {
 	if l := k.owner(e.o, nil); l != nil {
 		out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: k.lateHistory(e, l)})
 	} else {
-		k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID)
 		k.record(e)
 		k.noteSignIns(e, others)
 		out = append(out, k.passOnWithdrawals(e, signedIn)...)
@@ -321,6 +320,7 @@ func (k *keyAudit) record(e *entry) {
 	case !e.update && e.at-e.o > importedAfter:
 		k.noteInput(oldEvent)
 	}
+	k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID) // this may begin a wait
 	wasOpen := k.openSession(k.now) != nil
 	before := k.history
 	if k.rules.consents.setBy(e) {

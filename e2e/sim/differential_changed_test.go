@@ -42,13 +42,17 @@ func TestDifferentialChanged(t *testing.T) {
 func TestSimulationOfChanged(t *testing.T) {
 	n := uint64(max(*seedsFlag/25, 1))
 	for _, smallEdits := range []bool{false, true} {
+		var silent uint64 // a seed may draw only rules that nobody meets
 		for _, r := range runSeeds(*firstFlag, n, Config{Language: generate.Changing, SmallEdits: smallEdits}) {
 			if r.report.Red() {
 				t.Errorf("seed %d, small edits %v: %v\n%s", r.seed, smallEdits, r.report.Err, lines(r.report.Differences))
 			}
 			if r.report.Transitions == 0 {
-				t.Errorf("seed %d, small edits %v: no transitions", r.seed, smallEdits)
+				silent++
 			}
+		}
+		if silent > n/8 {
+			t.Errorf("small edits %v: %d of %d seeds had no transitions, want at most an eighth", smallEdits, silent, n)
 		}
 	}
 }

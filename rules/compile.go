@@ -8,6 +8,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -71,7 +72,7 @@ type tree struct {
 }
 
 // Compile turns definitions into a rule set. The error is an [audience.Diagnostics] that lists every rejected
-// definition with its position. Revision 0 without definitions is valid.
+// definition with its position. Revision 0 without definitions is valid. The rule set has the newest level.
 //
 // Compile time grows with the size of the definitions. The rule set takes ownership of them.
 func Compile(revision uint64, defs []audience.Versioned) (*RuleSet, error) {
@@ -81,6 +82,15 @@ func Compile(revision uint64, defs []audience.Versioned) (*RuleSet, error) {
 // CompileFor is [Compile] for another evaluation version. States that the older build stored are read under
 // such a rule set, and then migrated to one of this build.
 func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*RuleSet, error) {
+	if evaluation < int(level.Base) {
+		return CompileAt(evaluation, level.Base, revision, defs)
+	}
+	return CompileAt(evaluation, level.Newest, revision, defs)
+}
+
+// CompileAt is [CompileFor] with the results and the words of a level. An installation's definitions must be
+// compiled at their revision's level, which stays that of the previous release until `usher finalize`.
+func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.Versioned) (*RuleSet, error) {
 	defs = slices.Clone(defs)
 	slices.SortFunc(defs, func(a, b audience.Versioned) int { return cmp.Compare(a.Audience, b.Audience) })
 	plain := make([]*audience.Definition, len(defs))
@@ -95,6 +105,7 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 		rs: &RuleSet{
 			revision:       revision,
 			evaluation:     evaluation,
+			level:          at,
 			storedBy:       evaluation,
 			defs:           make(map[membership.AudienceKey]audience.Versioned, len(defs)),
 			decisionByName: make(map[string]decisionIndex, len(defs)),

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// EvaluationVersion identifies the semantics and the stored formats of this build, and rises when either
-// changes. It is part of every revision, so that two builds never evaluate one log position differently, and
-// none takes over state that it cannot read.
+// EvaluationVersion identifies the builds that can run side by side and read each other's state. Within one
+// evaluation version, results and stored formats change only with a revision's level: see [RuleSet.Level].
 const EvaluationVersion = 22
 
 // EvaluationOldest is the oldest evaluation version from which this build can upgrade.
@@ -24,6 +24,7 @@ const EvaluationOldest = 7
 type RuleSet struct {
 	revision   uint64
 	evaluation int
+	level      level.Level
 	storedBy   int // see WithStoredBy
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
@@ -67,6 +68,15 @@ func (rs *RuleSet) Revision() uint64 { return rs.revision }
 
 // Evaluation returns the evaluation version that the set was compiled for.
 func (rs *RuleSet) Evaluation() int { return rs.evaluation }
+
+// Level returns the level that the set was compiled at, which decides between a release's results and the
+// previous one's.
+func (rs *RuleSet) Level() level.Level { return rs.level }
+
+// evaluatesLike reports whether the same definition has the same results under both rule sets.
+func (rs *RuleSet) evaluatesLike(other *RuleSet) bool {
+	return rs.evaluation == other.evaluation && rs.level == other.level
+}
 
 // WithStoredBy returns the rule set of a revision that another evaluation version stored. The change to that revision
 // then resets max_entries where that version did, so that a replay agrees with what happened.

@@ -61,7 +61,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
-	if diff.from.evaluation != rs.evaluation || !diff.from.consents.equal(rs.consents) {
+	if !diff.from.evaluatesLike(rs) || !diff.from.consents.equal(rs.consents) {
 		e.applyConsents()
 	}
 	if b != nil {
@@ -72,7 +72,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		return
 	}
 	e.touchAll(diff.added)
-	if diff.from.evaluation != rs.evaluation { // another evaluation version may change any result
+	if !diff.from.evaluatesLike(rs) { // another evaluation version or level may change any result
 		for c := range rs.conds {
 			if !rs.conds[c].onDemand {
 				e.touch(condIndex(c))
@@ -218,7 +218,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 		diff.decisions[i] = int32(at)
 		now := &to.decisions[at]
-		same[at] = old.fingerprint == now.fingerprint && from.evaluation == to.evaluation
+		same[at] = old.fingerprint == now.fingerprint && from.evaluatesLike(to)
 		if old.audience.Definition != nil && (old.audience.Status == audience.Shadow) != (now.audience.Status == audience.Shadow) {
 			diff.shadowed[at] = old.audience.Status == audience.Shadow
 		}

@@ -145,7 +145,7 @@ func (w *replayPlanner) set() *RuleSet {
 	if 2*len(defs) >= len(w.to.keys) {
 		return w.to
 	}
-	set, err := CompileFor(w.to.evaluation, w.to.revision, defs)
+	set, err := CompileAt(w.to.evaluation, w.to.level, w.to.revision, defs)
 	if err != nil {
 		panic("rules: some of the definitions that were compiled do not compile: " + err.Error())
 	}

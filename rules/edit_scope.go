@@ -45,7 +45,7 @@ func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRec
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held)+len(diff.changes) > 0 {
+	if !from.evaluatesLike(to) || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held)+len(diff.changes) > 0 {
 		return false
 	}
 	if from.forgetAnonymous != to.forgetAnonymous || !sameBlankExpiry(from, to) || !slices.EqualFunc(from.entities, to.entities, sameRetention) {

@@ -1,0 +1,23 @@
+package level
+
+// Each gate reports whether a level has one corrected result, new word or new stored field. [Level.Pending] has a
+// sentence for each. CONTRIBUTING.md says when a gate may be deleted.
+
+// HasCurrentZones reports whether time zones have this release's rules, instead of those of IANA's 2025c.
+func (l Level) HasCurrentZones() bool { return l >= 23 }
+
+// ReadsConstantAttributes reports whether a new user's conditions read an attribute that has no source.
+func (l Level) ReadsConstantAttributes() bool { return l >= 23 }
+
+// Pending returns what `usher finalize` changes for an installation at this level.
+func (l Level) Pending() []string {
+	var changes []string
+	add := func(active bool, change string) {
+		if !active {
+			changes = append(changes, change)
+		}
+	}
+	add(l.HasCurrentZones(), "Time zones follow current rules, which moves the hours of Vancouver, Edmonton and Casablanca, among others.")
+	add(l.ReadsConstantAttributes(), "An attribute that is a constant date also matches new users.")
+	return changes
+}

@@ -108,6 +108,7 @@ nav:
       - docs/upgrade.md
       - docs/security.md
   - Reference:
+      - docs/reference/language.md
       - rules/SPEC.md
       - docs/reference/recipes.md
       - docs/reference/definitions.md

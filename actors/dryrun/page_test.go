@@ -16,7 +16,7 @@ import (
 func TestPage(t *testing.T) {
 	runPage(t, "audiences.md", 5)
 	runPage(t, "identity.md", 1)
-	runPage(t, "reference/definitions.md", 2)
+	runPage(t, "reference/language.md", 60)
 	runPage(t, "reference/measurement.md", 1)
 	runPage(t, "reference/recipes.md", 20)
 }

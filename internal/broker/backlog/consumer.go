@@ -34,7 +34,7 @@ var errConsumerLost = errors.New("the consumer was lost")
 type consumer struct {
 	js         jetstream.JetStream
 	name       string
-	onLeader   bool // its server led the stream at the creation, and so had every message
+	onLeader   bool // its server led the stream at the creation
 	reconnects uint64
 	sub        *nats.Subscription
 	inbox      chan *nats.Msg

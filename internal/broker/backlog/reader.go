@@ -139,13 +139,10 @@ func (r *Reader) caughtUp(ctx context.Context) (bool, error) {
 	if err := r.connect(ctx); err != nil || r.consumer.pending > 0 {
 		return false, err
 	}
-	if r.consumer.onLeader {
-		return true, nil
-	}
 	if !r.store.permitted(ctx) {
 		return false, nil
 	}
-	// The consumer's replica may lag behind.
+	// The consumer's count is no proof: its replica may lag behind.
 	if err := r.scout.Clear(ctx, r.position+1); err != nil {
 		return false, err
 	}

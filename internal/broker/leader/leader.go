@@ -81,6 +81,7 @@ func Denied(nc *nats.Conn, stream string) bool {
 // Permitted reports false if the server refuses a [Get] on the stream, without waiting for a timeout.
 // Other failures are left to the next request. The context needs a deadline.
 func Permitted(ctx context.Context, nc *nats.Conn, stream string) bool {
-	get := &nats.Msg{Subject: Prefix + stream, Reply: nc.NewInbox(), Data: []byte(`{"seq": 1}`)}
+	const query = `{"last_by_subj": "absent"}` // reads no file
+	get := &nats.Msg{Subject: Prefix + stream, Reply: nc.NewInbox(), Data: []byte(query)}
 	return !errors.Is(natslink.Probe(ctx, nc, get), nats.ErrPermissionViolation)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -45,6 +46,8 @@ type Change struct {
 	ForgetAnonymous bool
 	// Channels says that [Manifest.Channels] changed.
 	Channels bool
+	// Level says that the level changed: see [Definitions.Finalize].
+	Level bool
 	// Ahead says that the change only pauses or deletes audiences, and takes effect before the backfill of an
 	// earlier revision ends. Revision itself becomes active only after that.
 	Ahead bool
@@ -66,7 +69,7 @@ type plan struct {
 
 // Empty reports whether nothing changed.
 func (c *Change) Empty() bool {
-	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous && !c.Channels
+	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous && !c.Channels && !c.Level
 }
 
 // applyAttemptsMax is how often a change is tried when it conflicts with others.
@@ -144,7 +147,7 @@ func (d *Definitions) headForChange(ctx context.Context, on *uint64) (headState,
 		return headState{}, err
 	case on != nil && *on != head.revision:
 		return headState{}, fmt.Errorf("revision %d came after %d: %w", head.revision, *on, ErrConflict)
-	case head.evaluation != 0 && head.evaluation != rules.EvaluationVersion:
+	case head.evaluation != 0 && head.evaluation < rules.EvaluationVersion:
 		return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use the build that the nodes run, or upgrade the nodes first (docs/upgrade.md)",
 			head.evaluation, rules.EvaluationVersion, ErrEvaluation)
 	}
@@ -271,6 +274,7 @@ type definitionSet struct {
 	defs    map[membership.AudienceKey]*audience.Definition
 	edited  map[membership.AudienceKey]bool
 
+	evaluation      int      // as [Manifest.Evaluation]
 	placeholders    []string // as [Manifest.PlaceholderIDs]
 	forgetAnonymous audience.Millis
 	forgetBlank     audience.Millis
@@ -283,6 +287,7 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 		defs:    make(map[membership.AudienceKey]*audience.Definition, len(defs)),
 		edited:  make(map[membership.AudienceKey]bool),
 
+		evaluation:      max(m.Evaluation, rules.EvaluationVersion), // a takeover stores no revision
 		placeholders:    m.PlaceholderIDs,
 		forgetAnonymous: m.ForgetAnonymous,
 		forgetBlank:     m.ForgetBlank,
@@ -293,6 +298,8 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 	}
 	return s
 }
+
+func (s *definitionSet) level() level.Level { return level.Of(s.evaluation) }
 
 // put adds or replaces a definition. An equivalent definition keeps its version, but diagnostics use the new
 // document's positions.
@@ -330,7 +337,7 @@ func (s *definitionSet) compile(m Manifest) (*rules.RuleSet, error) {
 	if err := audience.CheckSet(defs); err != nil {
 		return nil, err
 	}
-	return rules.Compile(m.Revision, versioned)
+	return rules.CompileAt(rules.EvaluationVersion, m.Level(), m.Revision, versioned)
 }
 
 // changed returns the new definitions by digest.
@@ -343,7 +350,7 @@ func (s *definitionSet) changed() map[string]*audience.Definition {
 }
 
 func (s *definitionSet) manifest(revision uint64) Manifest {
-	m := Manifest{Revision: revision, Evaluation: rules.EvaluationVersion}
+	m := Manifest{Revision: revision, Evaluation: s.evaluation}
 	m.Audiences = slices.SortedFunc(maps.Values(s.entries), func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
 	m.PlaceholderIDs, m.Channels = s.placeholders, s.channels
 	m.ForgetAnonymous, m.ForgetBlank = s.forgetAnonymous, s.forgetBlank
@@ -357,6 +364,7 @@ func difference(before, after Manifest) Change {
 		Placeholders:    !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs),
 		ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous || before.ForgetBlank != after.ForgetBlank,
 		Channels:        !slices.Equal(before.Channels, after.Channels),
+		Level:           before.Level() != after.Level(),
 	}
 	for _, e := range after.Audiences {
 		was, ok := before.entry(e.Key)
@@ -419,7 +427,8 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // it at a position of their logs. Revision 0 has the installation's initial value.
 
 // Configure returns a rule set with the revision's settings: its placeholder ids, its channels, its
-// retentions of anonymous visitors and the evaluation version that stored it.
+// retentions of anonymous visitors and the evaluation version that stored it. The set must have been compiled at
+// the revision's [Manifest.Level].
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
 	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil).WithStoredBy(m.Evaluation)
 	return set.WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
@@ -463,7 +472,11 @@ func (d *Definitions) initialManifest(ctx context.Context) (Manifest, error) {
 	if err != nil && !errors.Is(err, ErrNotInstalled) {
 		return Manifest{}, err
 	}
-	m := Manifest{Evaluation: rules.EvaluationVersion, ForgetAnonymous: inst.ForgetAnonymous, ForgetBlank: inst.ForgetBlank}
+	head, err := d.readHead(ctx)
+	if err != nil && !errors.Is(err, ErrNotInstalled) {
+		return Manifest{}, err
+	}
+	m := Manifest{Evaluation: head.initialEvaluation(), ForgetAnonymous: inst.ForgetAnonymous, ForgetBlank: inst.ForgetBlank}
 	m.Digest = digestOf(&m)
 	return m, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules"
@@ -25,7 +26,8 @@ import (
 // Manifest is one revision of all audiences. It is immutable.
 type Manifest struct {
 	Revision uint64 `json:"revision"`
-	// Evaluation is rules.EvaluationVersion of the build that wrote it.
+	// Evaluation is the revision's level: see [Manifest.Level]. Up to 22, it is the evaluation version of the
+	// build that wrote it.
 	Evaluation int `json:"evaluation"`
 	// Digest is the SHA-256 of everything that affects evaluation, so equal sets of definitions have equal
 	// digests.
@@ -120,10 +122,12 @@ func digestOf(m *Manifest) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// headRecord names the newest revision, and the installation's evaluation version.
+// headRecord names the newest revision, and the installation's evaluation version or, from 22 on, its level.
 type headRecord struct {
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
+	// Initial is the level with which the installation was created, if that is above [level.Base].
+	Initial int `json:"initial,omitempty"`
 	// These are also read as a [logform.Takeover].
 	Evaluation int           `json:"evaluation"`
 	Ends       []logform.End `json:"legacyEnds,omitempty"`
@@ -134,30 +138,59 @@ type headRecord struct {
 type headState struct {
 	revision   uint64
 	evaluation int // 0 before anything was stored
+	initial    int
 	seq        uint64
 	legacyEnds []logform.End
 	wholeEnds  []logform.End
+}
+
+// isNew reports whether no node has taken the installation over, and no revision is stored.
+func (h *headState) isNew() bool { return h.seq == 0 }
+
+// initialEvaluation returns the evaluation of revision 0. Finalizing does not change it, so a replay of the log
+// from before the first revision has the level that the nodes had then.
+func (h *headState) initialEvaluation() int {
+	if h.isNew() {
+		return evaluationMax
+	}
+	return max(h.initial, rules.EvaluationVersion)
+}
+
+// readHead reads the head record, which may lag behind the newest revision.
+func (d *Definitions) readHead(ctx context.Context) (headState, error) {
+	var r headRecord
+	m, err := d.get(ctx, headKey)
+	if err == nil && m == nil {
+		return headState{}, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(m.Data, &r)
+	}
+	if err != nil {
+		return headState{}, fmt.Errorf("read the definitions' head: %w", err)
+	}
+	if r.Evaluation > evaluationMax {
+		return headState{}, errNewer("the installation", r.Evaluation)
+	}
+	return headState{
+		revision: r.Revision, evaluation: r.Evaluation, initial: r.Initial,
+		seq: m.Seq, legacyEnds: r.Ends, wholeEnds: r.WholeEnds,
+	}, nil
+}
+
+// errNewer refuses what a newer release has stored.
+func errNewer(what string, evaluation int) error {
+	return fmt.Errorf("%s has evaluation %d, this build reads up to %d: %w; use a newer build (see `usher version`)",
+		what, evaluation, evaluationMax, ErrEvaluation)
 }
 
 // head finds the newest revision. It advances the head record if the writer of a later manifest stopped
 // before doing so. The error wraps [ErrEvaluation] if a newer build has upgraded the installation.
 func (d *Definitions) head(ctx context.Context) (headState, error) {
 	for {
-		m, err := d.get(ctx, headKey)
+		h, err := d.readHead(ctx)
 		if err != nil {
-			return headState{}, fmt.Errorf("read the definitions' head: %w", err)
-		}
-		var h headState
-		if m != nil {
-			var r headRecord
-			if err := json.Unmarshal(m.Data, &r); err != nil {
-				return headState{}, fmt.Errorf("read the definitions' head: %w", err)
-			}
-			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq, legacyEnds: r.Ends, wholeEnds: r.WholeEnds}
-		}
-		if h.evaluation > rules.EvaluationVersion {
-			return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use a build with evaluation %[1]d (see `usher version`)",
-				h.evaluation, rules.EvaluationVersion, ErrEvaluation)
+			return headState{}, err
 		}
 		later, err := d.get(ctx, revisionKey+strconv.FormatUint(h.revision+1, 10))
 		if err != nil {
@@ -190,8 +223,14 @@ func (d *Definitions) advancePast(ctx context.Context, from headState, r *manife
 
 // advance moves the head record to m, unless it has changed.
 func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (moved bool, err error) {
-	evaluation := max(m.Evaluation, from.evaluation)
-	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: evaluation, Ends: from.legacyEnds, WholeEnds: from.wholeEnds})
+	next := headRecord{
+		Revision: m.Revision, Digest: m.Digest, Initial: from.initial,
+		Evaluation: max(m.Evaluation, from.evaluation), Ends: from.legacyEnds, WholeEnds: from.wholeEnds,
+	}
+	if from.isNew() && m.Level() > level.Base {
+		next.Initial = m.Evaluation
+	}
+	data, err := json.Marshal(next)
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}
@@ -308,9 +347,8 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 		}
 		r.Audiences = append(r.Audiences, entries...)
 	}
-	if r.Evaluation > rules.EvaluationVersion {
-		return Manifest{}, fmt.Errorf("revision %d has evaluation %d, this build has %d: %w; use a build with evaluation %[2]d (see `usher version`)",
-			revision, r.Evaluation, rules.EvaluationVersion, ErrEvaluation)
+	if r.Evaluation > evaluationMax {
+		return Manifest{}, errNewer(fmt.Sprintf("revision %d", revision), r.Evaluation)
 	}
 	if _, err := placeholdersOf(r.PlaceholderIDs); err != nil {
 		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)

@@ -210,7 +210,7 @@ func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (
 	for i, def := range defs {
 		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
 	}
-	set, err := rules.CompileFor(evaluation, m.Revision, versioned)
+	set, err := rules.CompileAt(evaluation, m.Level(), m.Revision, versioned)
 	if err != nil {
 		return nil, fmt.Errorf("compile revision %d: %w", m.Revision, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -196,7 +197,7 @@ func TestManyDefinitions(t *testing.T) {
 func TestOtherEvaluation(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
-	data := fmt.Appendf(nil, `{"revision":1,"evaluation":%d,"digest":"x"}`, rules.EvaluationVersion+1)
+	data := fmt.Appendf(nil, `{"revision":1,"evaluation":%d,"digest":"x"}`, level.Newest+1)
 	kv, err := s.js.KeyValue(t.Context(), subject.BucketDefinitions)
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 // wraps [ErrEvaluation] if it is newer than this build's.
 func (d *Definitions) Evaluation(ctx context.Context) (int, error) {
 	head, err := d.head(ctx)
-	return head.evaluation, err
+	return min(head.evaluation, rules.EvaluationVersion), err // a higher one is a level
 }
 
 // CheckAge returns an error that wraps [ErrTooOld] if this build cannot upgrade the
@@ -47,12 +47,12 @@ func errTooOld() error {
 
 // TakeOver upgrades the installation to this build's evaluation version, and returns the previous one. From
 // then on, builds of the previous version may neither run a partition nor change the definitions. The caller
-// must ensure that none is running.
+// must ensure that none is running. It does not finalize: only a new installation gets the newest level.
 func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 	for {
 		head, err := d.head(ctx)
-		if err != nil || head.evaluation == rules.EvaluationVersion {
-			return head.evaluation, err
+		if err != nil || head.evaluation >= rules.EvaluationVersion {
+			return min(head.evaluation, rules.EvaluationVersion), err
 		}
 		if (head.revision > 0 || head.evaluation > 0) && head.evaluation < rules.EvaluationOldest {
 			return 0, errTooOld()
@@ -73,7 +73,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		if stored.Pending() {
 			head.legacyEnds = head.wholeEnds
 		}
-		m.Evaluation = rules.EvaluationVersion
+		m.Evaluation = max(m.Evaluation, rules.EvaluationVersion)
 		if moved, err := d.advance(ctx, head, m); err != nil || moved {
 			return head.evaluation, err
 		}

@@ -116,6 +116,7 @@ func (e *examination) examine(ctx context.Context) {
 		statistics := e.allStatistics()
 		e.memory(ctx, streams, statistics)
 		e.logGrowth(ctx, streams, statistics)
+		e.level(ctx)
 		e.cleanings(ctx)
 		e.authMode(ctx)
 	}
@@ -134,6 +135,7 @@ func (c *Conn) Health(ctx context.Context) []Finding {
 		e.mapping(ctx)
 		e.streams(ctx)
 		e.nodes(ctx)
+		e.levelOn(ctx, c)
 	}
 	return e.findings
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -98,6 +100,39 @@ func (e *examination) evaluations(members []memberResponse) {
 	case len(names[rules.EvaluationVersion]) == 0:
 		e.add(Warning, checkMembers, "evaluation", fmt.Sprintf("the nodes have evaluation %s, but this command has %d", words[0], rules.EvaluationVersion),
 			"use the nodes' build, especially to apply definitions; `usher version` prints the evaluation version")
+	}
+}
+
+// level is levelOn with a connection of its own.
+func (e *examination) level(ctx context.Context) {
+	conn, err := Connect(ctx, e.cfg)
+	if err != nil {
+		e.add(Note, checkMembers, "level", "not checked: "+err.Error(), natsconf.ReadRemedy(err))
+		return
+	}
+	defer conn.Close()
+	e.levelOn(ctx, conn)
+}
+
+// levelOn reports an upgrade that is not finalized, and each node that is too old for a finalized installation.
+func (e *examination) levelOn(ctx context.Context, conn *Conn) {
+	ctx, cancel := context.WithTimeout(ctx, examineMax)
+	defer cancel()
+	var older []string
+	at, err := conn.Definitions().Level(ctx)
+	if err == nil && at == level.Newest {
+		older, err = conn.olderNodes(ctx)
+	}
+	if err != nil {
+		e.add(Note, checkMembers, "level", "not checked: "+err.Error(), natsconf.ReadRemedy(err))
+		return
+	}
+	if notice := at.Notice(); notice != "" {
+		e.add(Note, checkMembers, "finalize", notice, "")
+	}
+	for _, name := range older {
+		e.add(Failure, checkMembers, name, fmt.Sprintf("this node's release cannot read level %d, so its partitions will stall", at),
+			"stop it now, and start the newer build instead; its events wait in the logs (docs/upgrade.md)")
 	}
 }
 

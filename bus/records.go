@@ -2,10 +2,13 @@ package bus
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -246,6 +249,27 @@ func updateJSON[T any](ctx context.Context, c *Conn, bucket, key string, edit fu
 			return err
 		}
 	}
+}
+
+// marshalOver encodes the successor of a stored JSON object, and keeps the fields that T lacks. So an older command
+// that changes a key's rate does not remove an option of a later release.
+func marshalOver[T any](stored []byte, next *T) ([]byte, error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(stored, &fields); err != nil {
+		return nil, err
+	}
+	for _, known := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+		name, _, _ := strings.Cut(known.Tag.Get("json"), ",")
+		delete(fields, cmp.Or(name, known.Name))
+	}
+	data, err := json.Marshal(next)
+	if err != nil || len(fields) == 0 {
+		return data, err
+	}
+	if err := json.Unmarshal(data, &fields); err != nil {
+		return nil, err
+	}
+	return json.Marshal(fields)
 }
 
 // eachRecord calls each for the bucket's records whose keys match a filter, oldest first. It skips deletion

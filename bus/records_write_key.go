@@ -118,6 +118,7 @@ type storedKey struct {
 	WriteKey
 	hash     string
 	revision uint64
+	data     []byte // as stored
 }
 
 func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
@@ -126,7 +127,7 @@ func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
 	err := k.conn.eachRecord(ctx, subject.BucketKeys, "*", func(m *storedMessage) error {
 		w, err := readWriteKey(m)
 		if err == nil {
-			all = append(all, storedKey{*w, m.Subject[len(prefix):], m.Seq})
+			all = append(all, storedKey{WriteKey: *w, hash: m.Subject[len(prefix):], revision: m.Seq, data: m.Data})
 		}
 		return err
 	})
@@ -191,7 +192,7 @@ func (k *WriteKeys) Update(ctx context.Context, name string, change func(*WriteK
 // replace stores a key only at the revision that was read, so that a revoked key never
 // comes back.
 func (k *WriteKeys) replace(ctx context.Context, w *storedKey) error {
-	data, err := json.Marshal(&w.WriteKey)
+	data, err := marshalOver(w.data, &w.WriteKey)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/placement"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -289,7 +290,8 @@ func (m *Member) Serve() {
 func (m *Member) join(ctx context.Context) error {
 	self := Peer{
 		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
-		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine, Starting: m.config.Starting,
+		Evaluation: rules.EvaluationVersion, MaxLevel: int(level.Newest),
+		Version: m.config.Version, Machine: m.config.Machine, Starting: m.config.Starting,
 	}
 	l, err := join(ctx, m.config.Source, self, m.config.Partitions, m.config.Logger, m.publishView)
 	if l != nil {

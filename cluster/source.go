@@ -19,6 +19,8 @@ type Peer struct {
 	Evaluation int    `json:"evaluation"`
 	Version    string `json:"version,omitempty"` // the program's version
 	Machine    string `json:"machine,omitempty"` // identifies the host; empty if unknown
+	// MaxLevel is the highest level that the node supports. The records of 0.8.0 and earlier have none.
+	MaxLevel int `json:"maxLevel,omitempty"`
 	// Beat counts the node's heartbeats.
 	Beat uint64 `json:"beat"`
 	// ServerID and ClientID identify the node's connection in the servers' disconnect events.

@@ -1165,9 +1165,15 @@ components:
           $ref: "#/components/schemas/Latency"
         lateness:
           $ref: "#/components/schemas/Latency"
+        level:
+          format: int64
+          type: integer
         liveRevision:
           format: int64
           minimum: 0
+          type: integer
+        maxLevel:
+          format: int64
           type: integer
         members:
           items:
@@ -3649,6 +3655,9 @@ components:
           type: boolean
         leaving:
           type: boolean
+        maxLevel:
+          format: int64
+          type: integer
         name:
           type: string
         partitions:

@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -14,7 +15,8 @@ type Build struct {
 	Version    string `json:"version"`
 	Commit     string `json:"commit,omitempty"`
 	Go         string `json:"go"`
-	Evaluation int    `json:"evaluation"` // builds with the same value produce the same transitions
+	Evaluation int    `json:"evaluation"`         // builds with the same value can run side by side
+	MaxLevel   int    `json:"maxLevel,omitempty"` // the highest level that it supports; absent up to 0.8.0
 }
 
 const (
@@ -44,7 +46,7 @@ func ThisBuild() Build {
 // describeBuild prefers a tag, which Go records, to the version that the source states.
 func describeBuild(info *debug.BuildInfo, stated string) Build {
 	recorded, commit, modified := readOrigin(info)
-	b := Build{Version: stated, Commit: commit, Go: runtime.Version(), Evaluation: rules.EvaluationVersion}
+	b := Build{Version: stated, Commit: commit, Go: runtime.Version(), Evaluation: rules.EvaluationVersion, MaxLevel: int(level.Newest)}
 	pseudo := pseudoVersion.FindStringSubmatch(recorded)
 	hasTag := strings.HasPrefix(recorded, "v") && !strings.HasPrefix(recorded, "v0.0.0")
 	if hasTag && pseudo == nil {

@@ -56,6 +56,7 @@ type Node struct {
 	unreadable    atomic.Uint64 // stored secrets that this node cannot decrypt
 	applyBlocked  atomic.Bool   // stored resources kept the start-up definitions from being applied
 	intact        bool          // the embedded server's files were as a clean stop had left them
+	finalized     atomic.Bool   // the installation is known to have the newest level
 	sawLoss       atomic.Bool   // the node has detected data loss
 
 	term           atomic.Pointer[memberTerm] // nil while the node is not in the cluster

@@ -152,7 +152,7 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 		case cause == nil:
 			n.log.Info("rejoined the cluster", "member", n.config.Name)
 			return nil
-		case errors.Is(cause, cluster.ErrEvaluation): // another evaluation version has taken over meanwhile
+		case errors.Is(cause, cluster.ErrEvaluation), errors.Is(cause, bus.ErrEvaluation): // another release has taken over meanwhile
 			return cause
 		case errors.Is(cause, errNoActivityChanged):
 			return cause

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
@@ -46,6 +47,8 @@ type ClusterStatus struct {
 	// every stored user. Both are absent while a partition's owner is unknown or silent.
 	LiveRevision     uint64 `json:"liveRevision,omitempty"`
 	CompleteRevision uint64 `json:"completeRevision,omitempty"`
+	// Level is the installation's. It is below MaxLevel until `usher finalize`, and absent if it could not be read.
+	Level int `json:"level,omitempty"`
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
 	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
@@ -63,7 +66,8 @@ type MemberStatus struct {
 	Leased     bool             `json:"leased"` // its lease is valid
 	Version    string           `json:"version"`
 	Evaluation int              `json:"evaluation"`
-	Since      time.Time        `json:"since"` // when it joined
+	MaxLevel   int              `json:"maxLevel,omitempty"` // the highest level that it supports; absent up to 0.8.0
+	Since      time.Time        `json:"since"`              // when it joined
 	Uptime     int64            `json:"uptimeSeconds"`
 	Rejoins    uint64           `json:"rejoins"`
 	Partitions int              `json:"partitions"`
@@ -179,14 +183,28 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	wg.Go(func() { destinations, consumers = s.node.deliveryOverview(ctx) })
 	var synced []syncs.Status
 	wg.Go(func() { synced = s.node.syncStatuses(ctx) })
+	var at level.Level
+	wg.Go(func() { at = s.node.level(ctx) })
 	status, err := s.nodesStatus(ctx)
 	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
 	status.Destinations, status.Syncs = destination.WithoutWebhookNames(destinations), synced
-	status.DurableConsumers = consumers
+	status.DurableConsumers, status.Level = consumers, int(at)
 	return status, nil
+}
+
+// level returns the installation's level, or 0 if it cannot be read.
+func (n *Node) level(ctx context.Context) level.Level {
+	if n.finalized.Load() {
+		return level.Newest
+	}
+	at, _ := n.conn.Definitions().Level(ctx) // the rest of a status is useful without it
+	if at == level.Newest {
+		n.finalized.Store(true)
+	}
+	return at
 }
 
 // nodesStatus is the status without destinations and syncs, which are costly to list.
@@ -261,7 +279,10 @@ func clusterStatus(name string, peers []cluster.Peer, report []*nodeReport, reco
 }
 
 func memberOf(p *cluster.Peer, report *nodeReport, records []cluster.Ownership) MemberStatus {
-	m := MemberStatus{Name: p.Name, ID: p.ID, Leaving: p.Leaving, Version: p.Version, Evaluation: p.Evaluation, Since: p.Started}
+	m := MemberStatus{
+		Name: p.Name, ID: p.ID, Leaving: p.Leaving, Since: p.Started,
+		Version: p.Version, Evaluation: p.Evaluation, MaxLevel: p.MaxLevel,
+	}
 	if report == nil {
 		for _, r := range records {
 			if r.ID == p.ID {

@@ -177,14 +177,17 @@ func (r *Installation) Entities(ctx context.Context, drafts []*audience.Definiti
 	return r.compile(ctx, 0, entities)
 }
 
-// compile compiles definitions with the settings of the newest revision.
+// compile compiles definitions with the level and the settings of the newest revision.
 func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
-	set, err := rules.Compile(revision, defs)
+	manifest, err := r.conn.Definitions().Manifest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	manifest, err := r.conn.Definitions().Manifest(ctx)
-	return manifest.Configure(set), err
+	set, err := rules.CompileAt(rules.EvaluationVersion, manifest.Level(), revision, defs)
+	if err != nil {
+		return nil, err
+	}
+	return manifest.Configure(set), nil
 }
 
 func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]*audience.Definition, error) {

@@ -50,11 +50,11 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
 	wanted := closure(defs[key], defs, nil)
-	with, err := rules.Compile(1, wanted)
+	with, err := r.compile(ctx, 1, wanted)
 	if err != nil {
 		return nil, err
 	}
-	without, err := rules.Compile(1, wanted[1:])
+	without, err := r.compile(ctx, 1, wanted[1:])
 	if err != nil {
 		return nil, err
 	}

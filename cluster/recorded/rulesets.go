@@ -7,6 +7,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules"
@@ -20,6 +21,7 @@ type History struct {
 	Newest uint64 // the latest revision
 
 	installation *Installation
+	level        level.Level // of the latest revision
 	drafts       []*audience.Definition
 	sets         map[uint64]*rules.RuleSet
 	// current has the newest definitions, for the drafts' dependencies that an old revision lacks.
@@ -33,7 +35,10 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 	if err != nil {
 		return nil, err
 	}
-	h := &History{installation: r, Newest: manifest.Revision, sets: make(map[uint64]*rules.RuleSet), current: byKey(defs)}
+	h := &History{
+		installation: r, Newest: manifest.Revision, level: manifest.Level(),
+		sets: make(map[uint64]*rules.RuleSet), current: byKey(defs),
+	}
 	if h.drafts, err = listdef.Resolve(h.current, drafts, false); err != nil {
 		return nil, err
 	}
@@ -79,7 +84,10 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 			}
 		}
 	}
-	set, err := rules.Compile(revision, versioned)
+	set, err := rules.CompileAt(rules.EvaluationVersion, manifest.Level(), revision, versioned)
+	if err != nil && manifest.Level() < h.level { // a draft may have a word that the revision's level lacked
+		set, err = rules.CompileAt(rules.EvaluationVersion, h.level, revision, versioned)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("revision %d: %w", revision, err)
 	}

@@ -112,7 +112,7 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newWhy, newEvents)
 	group("Erase users", newForget, newErasures)
 	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
-	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newReconcile)
+	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newFinalize, newReconcile)
 	group("Older commands", newWebhooks, newMigrate)
 }
 

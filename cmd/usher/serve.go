@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/control/auth/sso"
 	"github.com/usher-audiences/usher/internal/ops/repeats"
 	"github.com/usher-audiences/usher/internal/ops/service"
@@ -269,10 +270,12 @@ func explainStart(err error, external bool) error {
 func (s *server) banner(ctx context.Context) {
 	var audiences int
 	var revision uint64
+	var notice string
 	var forgetAnonymous, forgetBlank audience.Millis
 	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
 		audiences, revision = countKinds(definitions)[audience.KindAudience], manifest.Revision
 		forgetAnonymous, forgetBlank = manifest.ForgetAnonymous, manifest.ForgetBlank
+		notice = manifest.Level().Notice()
 	}
 	address := "none"
 	if s.httpListener != nil {
@@ -285,6 +288,9 @@ func (s *server) banner(ctx context.Context) {
 	in := s.node.Installation()
 	if s.flags.logFormat == "json" {
 		s.log.Info("ready", "nats", s.node.URL(), "http", address, "gateway", events, "partitions", in.Partitions, "audiences", audiences, "revision", revision)
+		if notice != "" {
+			s.log.Info("the upgrade is not finalized", "remedy", level.ErrNotFinalized.Error())
+		}
 		return
 	}
 	s.term.say("usher is ready")
@@ -314,6 +320,9 @@ func (s *server) banner(ctx context.Context) {
 		s.term.say("  audiences  none yet: `usher apply FILE` adds some")
 	} else {
 		s.term.say("  audiences  %d, revision %d", audiences, revision)
+	}
+	if notice != "" {
+		s.term.say("  %s", notice)
 	}
 	s.term.say("  press Ctrl-C to drain and stop")
 }

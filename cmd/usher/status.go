@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
@@ -57,6 +58,9 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		state = "not ready"
 	}
 	term.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
+	if notice := levelNotice(s); notice != "" {
+		term.print("%s", notice)
+	}
 	t := s.Total
 	cached := count(t.Sessions, "user")
 	if t.Copies > 0 {
@@ -119,6 +123,18 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		if p.Change != nil {
 			term.print("%9s %s", "", formatStage(p.Change))
 		}
+	}
+}
+
+// levelNotice says that the upgrade is not finalized, if the status shows that.
+func levelNotice(s *node.ClusterStatus) string {
+	switch {
+	case s.Level != 0:
+		return level.Level(s.Level).Notice()
+	case s.MaxLevel == 0 && s.Evaluation == int(level.Base): // a node of 0.8.0 has responded
+		return level.Base.Notice()
+	default:
+		return ""
 	}
 }
 

@@ -13,8 +13,9 @@ func newVersion(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this program",
-		Long: `Print the version of Usher and of Go, and the evaluation version. A build from
-after a release adds "+dev" to its number. The commit follows if it is known.`,
+		Long: `Print the version of Usher and of Go, the highest level that the build supports,
+and its evaluation version. A build from after a release adds "+dev" to its
+number. The commit follows if it is known.`,
 		Example: "  usher version --json",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -31,5 +32,5 @@ func versionLine(v node.Build) string {
 	if short := fmt.Sprintf("%.8s", v.Commit); !strings.Contains(v.Version, short) {
 		commit = "commit " + short + ", "
 	}
-	return fmt.Sprintf("usher %s (%s%s, evaluation %d)", v.Version, commit, v.Go, v.Evaluation)
+	return fmt.Sprintf("usher %s (%s%s, level %d, evaluation %d)", v.Version, commit, v.Go, v.MaxLevel, v.Evaluation)
 }

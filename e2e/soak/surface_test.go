@@ -48,6 +48,7 @@ func (s *soak) reports() []command {
 		{"inspect order:" + order(1, 1), `customer1\b`},
 		{"timeline " + customer(shoppers(s.day)[0]), "Checkout Started"},
 		{"placeholders", "undefined"},
+		{"finalize", "nothing to finalize"},
 		{"schedules list", "customers +idle"},
 		{"schedules preview customers", address(0)},
 		{"destinations test reminder --dry-run --user-key customer21", address(21)},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -63,6 +64,10 @@ func CodeOf(err error) Code {
 		return CodeNotFound
 	case errors.Is(err, bus.ErrKeyName), errors.Is(err, auth.ErrNameTaken):
 		return CodeExists
+	case errors.Is(err, bus.ErrOlderNodes):
+		return CodeInUse
+	case errors.Is(err, level.ErrNotFinalized):
+		return CodeInvalid
 	case errors.Is(err, natsconf.ErrOutdated):
 		return CodeOutdated
 	case errors.Is(err, bus.ErrLimit), errors.Is(err, auth.ErrLimit):

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -76,6 +77,10 @@ type Spec struct {
 	Listed *rules.Channel
 	// Feature, if set, names what needs the current NATS configuration files.
 	Feature string
+	// CheckLevel is set if the document has a word that older releases lack. It refuses a level without that word.
+	CheckLevel func(level.Level) error
+	// OnFinalize, if set, says how `usher finalize` changes what the resource does, such as "will send forms".
+	OnFinalize string
 }
 
 // Kinds are the kinds of resource that a program knows.

@@ -261,8 +261,11 @@ func (s *Service) endedMeasurements(ctx context.Context, r *Request, change *bus
 }
 
 // checkFeatures refuses resources, and new or changed definitions, that need newer NATS configuration
-// files than the servers run.
+// files than the servers run, or a newer level.
 func (s *Service) checkFeatures(ctx context.Context, documents *Documents, change *bus.Change) error {
+	if err := s.checkLevel(ctx, documents.Resources); err != nil {
+		return err
+	}
 	for _, r := range documents.Resources {
 		if r.Spec.Feature != "" {
 			return natsconf.Require(ctx, s.conn.NATS(), r.Spec.Feature)

@@ -33,3 +33,11 @@ var ErrNotFinalized = errors.New("run `usher finalize` once all nodes are upgrad
 func (l Level) Refuse(what string) error {
 	return fmt.Errorf("%s needs level %d, but the installation has level %d: %w", what, Newest, l, ErrNotFinalized)
 }
+
+// Notice says in one line that an installation at this level is not finalized. It is empty at the newest level.
+func (l Level) Notice() string {
+	if l >= Newest {
+		return ""
+	}
+	return fmt.Sprintf("the upgrade is not finalized (level %d of %d): %v", l, Newest, ErrNotFinalized)
+}

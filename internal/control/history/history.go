@@ -140,7 +140,7 @@ func asStored(ctx context.Context, d *bus.Definitions, revision uint64) (bus.Man
 	for i, def := range defs {
 		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
 	}
-	set, err := rules.CompileFor(m.Evaluation, revision, versioned)
+	set, err := rules.CompileAt(min(m.Evaluation, rules.EvaluationVersion), m.Level(), revision, versioned)
 	if err != nil {
 		return m, nil, fmt.Errorf("compile revision %d: %w", revision, err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -75,7 +76,7 @@ func (r *revision) compile() (err error) {
 	if r.stored, err = rules.CompileFor(targetEvaluation, r.manifest.Revision, all); err != nil {
 		return err
 	}
-	r.current, err = rules.Compile(r.manifest.Revision, all)
+	r.current, err = rules.CompileAt(rules.EvaluationVersion, level.Base, r.manifest.Revision, all)
 	return err
 }
 

@@ -91,6 +91,7 @@ func pure() map[string][]string {
 		"cluster/placement":         {},
 		"actors/internal/keyindex":  {},
 		"internal/base/dotpath":     {},
+		"internal/base/level":       {},
 		"internal/base/percent":     {},
 		"internal/base/spelling":    {"golang.org/x/text"},
 		"internal/base/wallclock":   {},

@@ -19,10 +19,12 @@
 
   const examined = 5 * 60_000 // ms between two examinations
   let errors = $state(0) // that doctor finds, alarms among them
+  let unfinalized = $state(false)
   onMount(() =>
     keepAsking(examined, async (signal) => {
       const { findings } = await question('doctor', {}, signal)
       errors = findings.filter((found) => found.severity === 'error').length
+      unfinalized = findings.some((found) => found.check === 'members' && found.about === 'finalize')
     }),
   )
 
@@ -48,6 +50,7 @@
     if (live.behind) found.push([`Backlog of ${count(f.waiting, 'event')}`, 'Cluster', '#/installation'])
     if (errors) found.push([count(errors, 'failed health check'), 'Cluster', '#/installation'])
     else if (f.alarms) found.push([count(f.alarms, 'alarm'), 'Cluster', '#/installation'])
+    if (unfinalized) found.push(['The upgrade is not finalized', 'Cluster', '#/installation'])
     if (f.rejected) found.push([count(f.rejected, 'rejected event'), 'Events', '#/events'])
     const quiet = rows.filter((r) => r.key in live.quiet && r.is.status !== 'paused').sort((a, b) => live.quiet[b.key]! - live.quiet[a.key]!)
     for (const r of quiet) found.push([`No entries for ${span(f.at - live.quiet[r.key]!)}`, r.name, audience(r.key)])

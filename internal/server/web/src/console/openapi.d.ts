@@ -2206,7 +2206,11 @@ export interface components {
             latency?: components["schemas"]["Latency"];
             lateness?: components["schemas"]["Latency"];
             /** Format: int64 */
+            level?: number;
+            /** Format: int64 */
             liveRevision?: number;
+            /** Format: int64 */
+            maxLevel?: number;
             members: components["schemas"]["MemberStatus"][];
             node: string;
             partitions: components["schemas"]["OwnedPartition"][];
@@ -3609,6 +3613,8 @@ export interface components {
             lastHandOver?: components["schemas"]["ActorsHandOver"];
             leased: boolean;
             leaving: boolean;
+            /** Format: int64 */
+            maxLevel?: number;
             name: string;
             /** Format: int64 */
             partitions: number;

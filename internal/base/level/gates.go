@@ -9,6 +9,9 @@ func (l Level) HasCurrentZones() bool { return l >= 23 }
 // ReadsConstantAttributes reports whether a new user's conditions read an attribute that has no source.
 func (l Level) ReadsConstantAttributes() bool { return l >= 23 }
 
+// SendsForms reports whether an http destination with a map and a form's Content-Type sends a form, instead of JSON.
+func (l Level) SendsForms() bool { return l >= 23 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -19,5 +22,6 @@ func (l Level) Pending() []string {
 	}
 	add(l.HasCurrentZones(), "Time zones follow current rules, which moves the hours of Vancouver, Edmonton and Casablanca, among others.")
 	add(l.ReadsConstantAttributes(), "An attribute that is a constant date also matches new users.")
+	add(l.SendsForms(), "An http destination with a map and a form's Content-Type sends a form instead of JSON.")
 	return changes
 }

@@ -144,6 +144,7 @@ nav:
       - docs/releases/0.1.0.md
   - Internals:
       - docs/internals/tour.md
+      - docs/internals/sign-in.md
       - docs/internals/delivery.md
       - docs/internals/architecture.md
       - docs/internals/protocol.md

@@ -73,9 +73,13 @@ func (l *changedLeaf) observed(e *Evaluator, _ condIndex) observation {
 
 func (l *changedLeaf) shortfall(e *Evaluator, _ audience.Condition, _ any) string {
 	current := l.trait.value(e.state.Traits)
-	switch {
-	case l.to.holds(&current, e.now):
-		return "no such change was seen in the last " + l.within.String()
+	unseen := "no such change was seen in the last " + l.within.String()
+	acceptsFirstValue := e.scope == 0 && l.from.holds(&value{}, e.now)
+	switch arrived := l.to.holds(&current, e.now); {
+	case arrived && acceptsFirstValue:
+		return unseen + "; a user's first identify is no change, so welcome new users with {trait: created_at, within_last: 1d}"
+	case arrived:
+		return unseen
 	case current.kind == missingValue:
 		return "it is not set"
 	}
@@ -175,16 +179,29 @@ type appliedUpdate struct {
 }
 
 // isNews reports whether a new value at a path says that the trait has just changed.
-func (u *appliedUpdate) isNews(path *traitLeaf, now int64) bool {
+func (e *Evaluator) isNews(u *appliedUpdate, path *traitLeaf) bool {
 	isRoot := func(name string) bool { return name == path.name || name == path.path }
-	if u.Imported || now-u.at > changeAgeMax || slices.ContainsFunc(u.evicted, isRoot) {
+	if u.Imported || e.now-u.at > changeAgeMax || slices.ContainsFunc(u.evicted, isRoot) {
 		return false
 	}
 	if old := path.value(u.before); old.kind == missingValue {
-		return len(u.before) > 0 // a key's first traits may have had their values for years
+		return len(u.before) > 0 || e.isNewFirstTrait(u, path)
 	}
 	takesOver := u.by.authority() == serverAuthority && !u.before.ownedAbove(path.path, guestAuthority)
 	return !takesOver
+}
+
+// isNewFirstTrait reports whether one of a key's first traits is known to be new. Others may have had their values for
+// years, as in an old customer's first identify call, or in an expired order that a server sends again.
+func (e *Evaluator) isNewFirstTrait(u *appliedUpdate, path *traitLeaf) bool {
+	if !e.set.level.CountsFirstTraits() || u.ofEvent {
+		return false
+	}
+	if slices.Contains(u.initial, any(path.name)) || slices.Contains(u.initial, any(path.path)) {
+		return true // the sync's last run found no value
+	}
+	owned := e.scope > 0 && e.set.entities[e.scope-1].Owned
+	return owned && e.state.latest != position{}
 }
 
 // recordChanges updates the changed conditions that read a trait, which an update has set or evicted. A second call
@@ -193,7 +210,7 @@ func (e *Evaluator) recordChanges(name string, u *appliedUpdate) {
 	for _, p := range e.set.traits.byName[name] {
 		for _, c := range p.changes {
 			if cond := &e.set.conds[c]; cond.scope == e.scope {
-				cond.leaf.(*changedLeaf).follow(e, c, u.before, u.isNews(p.reader, e.now))
+				cond.leaf.(*changedLeaf).follow(e, c, u.before, e.isNews(u, p.reader))
 			}
 		}
 	}

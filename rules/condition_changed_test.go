@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -13,24 +14,25 @@ type changingKey struct {
 	t     *testing.T
 	e     *Evaluator
 	set   *RuleSet
+	key   membership.UserKey
 	state State
 	now   int64
 }
 
 func newChangingKey(t *testing.T, when string) *changingKey {
 	t.Helper()
-	return &changingKey{t: t, e: NewEvaluator(), set: compileKinds(t, "audience: a\nwhen: "+when), now: 1_800_000_000_000}
+	return &changingKey{t: t, key: "u", e: NewEvaluator(), set: compileKinds(t, "audience: a\nwhen: "+when), now: 1_800_000_000_000}
 }
 
 func (k *changingKey) step(apply func()) {
 	k.t.Helper()
 	k.now += 1000
-	k.e.Begin(&k.state, "u", k.set, audience.SessionIdle)
+	k.e.Begin(&k.state, k.key, k.set, audience.SessionIdle)
 	k.e.At(k.now)
 	k.e.Greet()
 	apply()
 	k.e.Evaluate()
-	if err := k.state.Check("u", k.set, audience.SessionIdle, k.now); err != nil {
+	if err := k.state.Check(k.key, k.set, audience.SessionIdle, k.now); err != nil {
 		k.t.Fatal(err)
 	}
 }
@@ -91,6 +93,48 @@ func TestOnlyNewsIsAChange(t *testing.T) {
 			k := newChangingKey(t, "{changed: plan, from: {neq: none}, to: {neq: none}, within: 1h}")
 			k.send(c.updates...)
 			k.wantMember(c.member)
+		})
+	}
+}
+
+func TestFirstTraitsThatAreKnownToBeNewAreAChange(t *testing.T) {
+	t.Parallel()
+	const (
+		shared = "\nscope: order\n---\nentity: order\nid: order_id\nevents: [Placed]"
+		owned  = shared + "\nowned: true"
+	)
+	for name, c := range map[string]struct {
+		scope, marks     string
+		hasEvent, member bool
+	}{
+		"a sync's new user":          {marks: initial, member: true},
+		"a sync's new entity":        {scope: shared, marks: initial, member: true},
+		"a first sync":               {marks: initial + imported},
+		"another trait is marked":    {marks: `,"initial":["name"]`},
+		"a user with an event":       {hasEvent: true},
+		"a shared entity with one":   {scope: shared, hasEvent: true},
+		"an order with one":          {scope: owned, hasEvent: true, member: true},
+		"an import into that order":  {scope: owned, hasEvent: true, marks: imported},
+		"an expired order is resent": {scope: owned},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, at := range []level.Level{level.Base, level.Newest} {
+				k := newChangingKey(t, "{changed: plan, from: {exists: false}, within: 1h}"+c.scope)
+				k.set.level = at
+				if c.scope != "" {
+					k.key = "order:1"
+				}
+				if c.hasEvent {
+					ev, err := k.set.DecodeEvent([]byte(`{"userId":"u","event":"Placed"}`), membership.JSON)
+					if err != nil {
+						t.Fatal(err)
+					}
+					k.step(func() { k.e.Count(ev, 1, 0, true) })
+				}
+				k.send(planPro + c.marks)
+				k.wantMember(c.member && at == level.Newest)
+			}
 		})
 	}
 }

@@ -20,7 +20,7 @@ func (e *Evaluator) Update(u *TraitUpdate, at int64, seq uint64, partition int) 
 
 // Identify is [Evaluator.Merge] for the traits of an identify call, which may be verified.
 func (e *Evaluator) Identify(ev *Event, at int64, seq uint64, partition int) *membership.Rejection {
-	u := &TraitUpdate{Traits: ev.Traits, context: ev.context}
+	u := &TraitUpdate{Traits: ev.Traits, context: ev.context, ofEvent: true}
 	by := setBy{public: ev.Public, untrusted: !ev.trusted()}
 	return e.merge(u, by, at, seq, partition)
 }

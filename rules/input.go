@@ -59,7 +59,8 @@ type TraitUpdate struct {
 	Owner       string         // the user id that claims the key, if that is an owned entity
 	Oversize    *Oversize      // set if only its withdrawals count: see [RuleSet.Withdrawals]
 
-	initial      []any  // the names of single values that may not have just changed
+	initial      []any  // the names of the values that a sync sends for the first time, or again
 	changedAfter int64  // the other values changed at an unknown time after this; 0 if they did at Timestamp
 	context      string // the message from its context on, or ""
+	ofEvent      bool   // the traits are those of an identify or group call
 }

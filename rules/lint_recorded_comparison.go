@@ -71,7 +71,7 @@ func (c *comparisonReading) prepare(same []*comparisonReading, named namedOperan
 	if c.of.ExactCase || len(c.written) == 0 || c.of.Operators[0].Version {
 		return
 	}
-	for _, r := range []reader{newSpellingReader(c, named), newBlankReader(c, same), newDateReader(c)} {
+	for _, r := range []reader{newSpellingReader(c, named), newBlankReader(c, same), newDateReader(c), newListReader(c)} {
 		_, ofSpelling := r.(*spellingReader)
 		if ofSpelling || (r != nil && !c.inCEL) {
 			c.aspects = append(c.aspects, &aspect{reader: r})

@@ -12,6 +12,13 @@ func (l Level) ReadsConstantAttributes() bool { return l >= 23 }
 // SendsForms reports whether an http destination with a map and a form's Content-Type sends a form, instead of JSON.
 func (l Level) SendsForms() bool { return l >= 23 }
 
+// CountsFirstTraits reports whether a key's first traits are a change in a sync's new row, and after an owned
+// entity's event.
+func (l Level) CountsFirstTraits() bool { return l >= 23 }
+
+// HasListColumns reports whether a stored sync may declare the column types that split a list.
+func (l Level) HasListColumns() bool { return l >= 23 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -23,5 +30,7 @@ func (l Level) Pending() []string {
 	add(l.HasCurrentZones(), "Time zones follow current rules, which moves the hours of Vancouver, Edmonton and Casablanca, among others.")
 	add(l.ReadsConstantAttributes(), "An attribute that is a constant date also matches new users.")
 	add(l.SendsForms(), "An http destination with a map and a form's Content-Type sends a form instead of JSON.")
+	add(l.CountsFirstTraits(), "A changed condition also counts the first traits in a running sync's new row, and those of an owned entity that has an event.")
+	add(l.HasListColumns(), "A stored sync can split a column into a list.")
 	return changes
 }

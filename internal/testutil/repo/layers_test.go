@@ -94,6 +94,7 @@ func pure() map[string][]string {
 		"internal/base/level":       {},
 		"internal/base/percent":     {},
 		"internal/base/spelling":    {"golang.org/x/text"},
+		"internal/base/textlist":    {},
 		"internal/base/wallclock":   {},
 		"internal/wire/because":     {},
 		"internal/repeats":          {},

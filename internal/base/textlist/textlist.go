@@ -1,0 +1,54 @@
+// Package textlist reads a list that an export has written as one text, such as "vip, wholesale".
+package textlist
+
+import (
+	"slices"
+	"strings"
+)
+
+// Types returns the column types that split a text.
+func Types() []string { return []string{"list", "list-semicolon", "list-pipe"} }
+
+// separators has the separator of each of [Types].
+const separators = ",;|"
+
+// IsType reports whether a column type is one of [Types].
+func IsType(kind string) bool { return slices.Contains(Types(), kind) }
+
+// Split returns the trimmed items of a text under one of [Types]. It leaves out empty ones.
+func Split(text, kind string) (items []string) {
+	i := slices.Index(Types(), kind)
+	for item := range strings.SplitSeq(text, separators[i:i+1]) {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// TypeOf returns the type that splits a text, or "" if the text has no separator or is JSON. The rarest separator
+// wins, because an item may have a comma: "Toys, Games;Books" has two items.
+func TypeOf(text string) string {
+	if strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{") {
+		return ""
+	}
+	for i, kind := range slices.Backward(Types()) {
+		if strings.IndexByte(text, separators[i]) >= 0 {
+			return kind
+		}
+	}
+	return ""
+}
+
+// IsExpected reports whether a comparison takes a trait for a list, by its operator or the trait's name.
+// Other texts have commas too: {trait: city, eq: Paris} does not mean "Paris, Texas".
+func IsExpected(path, operator string) bool {
+	switch operator {
+	case "includes", "includes_any", "includes_all":
+		return true
+	case "eq", "neq", "in", "not_in":
+		name := strings.ToLower(path)
+		return strings.HasSuffix(name, "tags") || strings.HasSuffix(name, "labels")
+	}
+	return false
+}

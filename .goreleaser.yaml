@@ -5,6 +5,13 @@ version: 2
 project_name: usher
 dist: bin/release
 
+# Each system links other modules. The underscore hides the copied sources from `go build ./...`.
+before:
+  hooks:
+    - sh deploy/licenses.sh bin/_licenses/linux linux
+    - sh deploy/licenses.sh bin/_licenses/darwin darwin
+    - sh deploy/licenses.sh bin/_licenses/windows windows
+
 builds:
   - main: ./cmd/usher
     env: [CGO_ENABLED=0]
@@ -20,7 +27,15 @@ archives:
     format_overrides:
       - goos: windows
         formats: [zip]
-    files: [LICENSE, README.md, CHANGELOG.md, docs/releases/*, deploy/nats/*, deploy/systemd/*]
+    files:
+      - LICENSE
+      - README.md
+      - CHANGELOG.md
+      - docs/releases/*
+      - deploy/nats/*
+      - deploy/systemd/*
+      - src: bin/_licenses/{{ .Os }}
+        dst: licenses
 
 checksum:
   name_template: checksums.txt

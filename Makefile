@@ -291,10 +291,14 @@ site: bin/installed/mkdocs ## build the documentation site into bin/site; a brok
 	.ci/site-source
 	NO_MKDOCS_2_WARNING=1 bin/mkdocs/bin/mkdocs build
 
+.PHONY: vulnerabilities
+vulnerabilities: ## report known vulnerabilities that the code can reach, also in Go's own library; needs the internet
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
 .PHONY: workflows
 workflows: bin/actionlint ## lint the GitHub workflows and the scripts of .ci
 	bin/actionlint/bin/actionlint -shellcheck bin/actionlint/bin/shellcheck .github/workflows/*.yml
-	bin/actionlint/bin/shellcheck $(filter-out %.mk,$(wildcard .ci/*))
+	bin/actionlint/bin/shellcheck $(filter-out %.mk,$(wildcard .ci/*)) deploy/licenses.sh
 
 # oidc and nginx have the same tags, so that the package's tests are compiled once for both.
 .PHONY: oidc

@@ -10,6 +10,7 @@ COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /out/usher ./cmd/usher \
  && mkdir /out/data /out/root \
  && mkdir -m 1777 /out/root/tmp
+RUN sh deploy/licenses.sh /out/root/usr/share/licenses/usher linux
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
@@ -17,6 +18,7 @@ COPY --from=build /out/usher /usr/local/bin/usher
 # A new volume takes over this folder's owner; without it a user who is not
 # root could not write there.
 COPY --from=build --chown=65532:65532 /out/data /data
+# The licenses, and /tmp.
 # Syncs, imports and the demo write to /tmp. A tmpfs mounted there belongs to root and
 # takes this folder's mode, which COPY preserves only for a folder inside its source.
 COPY --from=build /out/root /

@@ -62,6 +62,18 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: sudo --preserve-env=HOME env "PATH=$PATH" make stage-network RETRY=true
 
+  # This job is no step of .ci/run: it needs the Go vulnerability database, so its result can change without a commit.
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: make vulnerabilities
+
   # macOS has make 3.81 and bash 3.2.
   macos:
     runs-on: macos-latest

@@ -15,7 +15,7 @@
 // instructions and the Compose file are real.
 //
 //   - golang is BusyBox, with a `go` that hands out the binary which the test has built. So the Dockerfile's download
-//     and compilation do not run. The final image has the usual contents.
+//     and compilation do not run. The final image has the usual contents, except for the Go modules' licenses.
 //   - nats is the same server version, built from source, on BusyBox. It lacks Alpine, the entry point script and the
 //     default configuration.
 //

@@ -26,6 +26,7 @@ while [ "$1" != -o ]; do shift; done
 mkdir -p "$(dirname "$2")" && ln /usr/local/bin/usher "$2"
 END
 chmod +x "$work/usher/usr/local/bin/go"
+touch "$work/usher/LICENSE" # deploy/licenses.sh copies it from GOROOT, which this go leaves empty
 load usher "$(grep -o 'golang:[^ ]*' deploy/Dockerfile)"
 
 lay_out nats-server

@@ -10,7 +10,7 @@ import (
 // version, every user's memberships are re-evaluated at one position, right after the checkpoint's
 // message. Later messages are evaluated by the new version only.
 //
-// Reading and queries do not wait: a user is re-evaluated when either loads them, and the others are
+// Reading, deadlines and queries do not wait: a user is re-evaluated when one loads them, and the others are
 // loaded a few at a time, as in a sweep.
 //
 // The upgrade holds a flight at its position, so checkpoints name the new version only once all users

@@ -103,6 +103,7 @@ func (s *script) step(t *testing.T, words []string) []partition.Effect {
 		cfg := partition.Config{
 			Partitions: int(a.int("partitions", 1)), SessionsMax: int(a.int("sessions", 0)), UndoneMax: int(a.int("undone", 0)), SavesMax: int(a.int("saves", 0)), LeaveMax: int(a.int("leave", 0)),
 			RoundWorth: int(a.int("worth", 0)), RoundWait: audience.Millis(a.int("wait", 0)), RoundTime: audience.Millis(a.int("spread", 0)),
+			LoadsMax:  int(a.int("loads", 0)),
 			Defer:     a["defer"] != "",
 			Keep:      audience.Millis(a.int("keep", 0)),
 			RestAfter: audience.Millis(a.int("rest", 0)), RestMin: 1, RescanAfter: audience.Millis(a.int("rescan", 0)),

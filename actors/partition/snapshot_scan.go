@@ -44,6 +44,7 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		case h.Unusable && !sc.m.without(RuleRebuild):
 			sc.m.cache.entry(h.Key) // the rebuild finds its deadline
 		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:
+			sc.m.timers.idleIfUnknown(h.Key, h.Next) // a reminder must not wait for the user's turn
 			sc.m.upgrader.enqueue(h.Key)
 		case !h.Unusable:
 			sc.reportMembers(h)

@@ -375,6 +375,12 @@ nextjs: test-binary $(addprefix bin/installed/,web sdk chromium next) ## a produ
 pictures: test-binary bin/installed/web bin/installed/chromium ## regenerate the screenshots in the documentation
 	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
 
+.PHONY: zones
+zones: ## give the unreleased level IANA's newest time zones; needs Python
+	rm -rf bin/tzdata
+	python3 -m pip download --quiet --no-deps --only-binary :all: --dest bin/tzdata tzdata
+	$(GO) run ./internal/ops/zoneupdate rules/audience/zoneinfo.zip bin/tzdata/*.whl rules/audience/zoneinfo_23.zip
+
 .PHONY: unit
 unit: unit-smoke unit-rest ## every test outside e2e
 

@@ -112,6 +112,7 @@ func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.
 			paths:          paths,
 			entry:          newEntryNodes(paths),
 		},
+		zones:    audience.Zones{Level: at},
 		conds:    make(map[string]*draft),
 		matchers: make(map[string]*matcher),
 	}
@@ -141,6 +142,9 @@ func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.
 	c.decideCaps()
 	c.linkDecisions()
 	c.linkLimits()
+	if len(c.refused) > 0 {
+		return nil, c.refused.Sorted()
+	}
 	return c.rs, nil
 }
 
@@ -185,6 +189,9 @@ func (c *compiler) finish() {
 		c.rs.sessionSpan = max(c.rs.sessionSpan, c.rs.conds[i].spans.session)
 		c.rs.blankness.add(&c.rs.conds[i])
 		c.rs.widenWindow(&c.rs.conds[i])
+		if l, ok := c.rs.conds[i].leaf.(*attributeLeaf); ok && l.datedWithoutHistory(empty) {
+			c.rs.constantDates = append(c.rs.constantDates, condIndex(i))
+		}
 	}
 }
 
@@ -233,6 +240,9 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 		if c.draft(d, cond); d.eventKey != "" {
 			d.eventKey, d.family = c.variant(d.eventKey), c.variant(d.family)
 		}
+		if zoned, ok := d.leaf.(zonedLeaf); ok {
+			c.setZones(cond.At(), zoned.zoneRules()...)
+		}
 	}
 	return &tree{kind: leafNode, draft: d}
 }
@@ -273,6 +283,7 @@ func (c *compiler) comparison(from *audience.Comparison) comparison {
 	if err != nil {
 		c.refuse(from.Place, "%s: %v", from.Path, err)
 	}
+	c.setZones(from.Place, out.zoneRules()...)
 	return out
 }
 

@@ -61,6 +61,8 @@ type RuleSet struct {
 
 	measurements map[uint64]*measurement // by id; nil without holdouts and goals
 	heldOutOf    *membership.AudienceKey // see HoldingOut
+
+	constantDates []condIndex // see [attributeLeaf.datedWithoutHistory]
 }
 
 // Revision returns the revision the set was compiled as.
@@ -72,11 +74,6 @@ func (rs *RuleSet) Evaluation() int { return rs.evaluation }
 // Level returns the level that the set was compiled at, which decides between a release's results and the
 // previous one's.
 func (rs *RuleSet) Level() level.Level { return rs.level }
-
-// evaluatesLike reports whether the same definition has the same results under both rule sets.
-func (rs *RuleSet) evaluatesLike(other *RuleSet) bool {
-	return rs.evaluation == other.evaluation && rs.level == other.level
-}
 
 // WithStoredBy returns the rule set of a revision that another evaluation version stored. The change to that revision
 // then resets max_entries where that version did, so that a replay agrees with what happened.

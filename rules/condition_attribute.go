@@ -21,6 +21,12 @@ func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
 
 func (l *attributeLeaf) comparison() comparison { return l.compare }
 
+// datedWithoutHistory reports whether time can change the result for a user without any data, whom empty evaluates.
+// The attribute is then a constant date, or a formula with such a default.
+func (l *attributeLeaf) datedWithoutHistory(empty *Evaluator) bool {
+	return l.compare.timed() && empty.compute(l.attribute.value, false).value != nil
+}
+
 // evaluate returns the next change of the value, which is cheap. For an explanation it looks ahead to the
 // change that flips the result.
 func (l *attributeLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {

@@ -24,13 +24,32 @@ type zoneRule struct {
 	fallback *time.Location
 }
 
-// newZoneRule compiles a tz. The parser has refused unknown names.
+// newZoneRule compiles a tz at the newest level: see [compiler.setZones]. The parser has refused unknown names.
 func newZoneRule(z audience.TimeZone) *zoneRule {
 	rule := &zoneRule{fallback: cmp.Or(new(audience.Zones).Find(z.Name), time.UTC)}
 	if z.Trait != "" {
 		rule.trait = newTraitLeaf(z.Trait, nil)
 	}
 	return rule
+}
+
+// setZones gives rules the zones of the rule set's level. It ignores those that are nil.
+func (c *compiler) setZones(at audience.Place, zones ...*zoneRule) {
+	for _, z := range zones {
+		if z != nil {
+			z.fallback = c.zoneAtLevel(at, z.fallback)
+		}
+	}
+}
+
+// zoneAtLevel returns a zone as the rule set's level has it, and refuses one that is newer.
+func (c *compiler) zoneAtLevel(at audience.Place, newest *time.Location) *time.Location {
+	zone := c.zones.Find(newest.String())
+	if zone == nil {
+		c.refuse(at, "%v", c.rs.level.Refuse("the time zone "+newest.String()))
+		return time.UTC
+	}
+	return zone
 }
 
 // location returns the current user's zone.

@@ -1,9 +1,11 @@
 package rules
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -16,8 +18,8 @@ func TestPeriodBounds(t *testing.T) {
 		at, start, end string
 	}{
 		{"25 hours", "Europe/London", audience.PeriodDay, "2026-10-25T23:30:00Z", "2026-10-24T23:00:00Z", "2026-10-26T00:00:00Z"},
-		{"midnight is skipped", "America/Havana", audience.PeriodDay, "2027-03-14T12:00:00Z", "2027-03-14T05:00:00Z", "2027-03-15T04:00:00Z"},
-		{"midnight is repeated", "America/Havana", audience.PeriodDay, "2026-11-01T05:30:00Z", "2026-11-01T04:00:00Z", "2026-11-02T05:00:00Z"},
+		{"midnight is skipped", "America/Havana", audience.PeriodDay, "2026-03-08T12:00:00Z", "2026-03-08T05:00:00Z", "2026-03-09T04:00:00Z"},
+		{"midnight is repeated", "America/Havana", audience.PeriodDay, "2025-11-02T05:30:00Z", "2025-11-02T04:00:00Z", "2025-11-03T05:00:00Z"},
 		{"the last hour is repeated", "America/Santiago", audience.PeriodDay, "2026-04-05T03:30:00Z", "2026-04-04T03:00:00Z", "2026-04-05T04:00:00Z"},
 		{"the date is set back", "America/St_Johns", audience.PeriodDay, "2010-11-07T02:45:00Z", "2010-11-07T02:30:00Z", "2010-11-08T03:30:00Z"},
 		{"a day is skipped", "Pacific/Apia", audience.PeriodDay, "2011-12-30T09:00:00Z", "2011-12-29T10:00:00Z", "2011-12-30T10:00:00Z"},
@@ -51,5 +53,14 @@ func TestPeriodFloorCoversEveryZone(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// Release 2026f adds no name, so the test invents one.
+func TestNewZoneNeedsFinalizing(t *testing.T) {
+	c := &compiler{rs: &RuleSet{level: level.Base}, zones: audience.Zones{Level: level.Base}}
+	c.setZones(audience.Place{}, &zoneRule{fallback: time.FixedZone("Atlantic/Atlantis", 0)})
+	if len(c.refused) != 1 || !strings.Contains(c.refused[0].Message, "usher finalize") {
+		t.Errorf("got %v, want one refusal that names usher finalize", c.refused)
 	}
 }

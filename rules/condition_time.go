@@ -19,11 +19,12 @@ type clockLeaf struct {
 }
 
 func (c *compiler) draftTime(d *draft, cond *audience.TimeOfDay) {
-	l, err := newClockLeaf(cond, &c.zones)
+	l, err := newClockLeaf(cond, new(audience.Zones))
 	if err != nil {
 		c.refused = append(c.refused, audience.Diagnostic{
 			Place: cmp.Or(cond.ZoneAt, cond.Place), Message: "time: " + err.Error(), Nearest: c.zones.Nearest(cond.Zone)})
 	}
+	l.zone = c.zoneAtLevel(cond.Place, l.zone)
 	d.leaf, d.readsClock = l, true
 }
 

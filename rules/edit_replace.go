@@ -16,8 +16,12 @@ type ruleDiff struct {
 	context   []int32
 	// added lists the new conditions whose result may differ from that for a key without history.
 	added []condIndex
-	// reevaluate lists the decisions to make again for every key, because their rule or lifecycle changed.
+	// reevaluate lists the decisions to make again for every key. The first edited of them have another rule or
+	// lifecycle, and a change of level adds the rest.
 	reevaluate []decisionIndex
+	edited     int
+	// expectable lists, by old index, the audiences that a change of level can affect.
+	expectable []decisionIndex
 	// shadowed holds, for audiences that moved to or from shadow status, whether they were shadows before.
 	shadowed map[decisionIndex]bool
 	// deleted holds the current key's exits from deleted audiences, in order.
@@ -35,6 +39,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		e.diff = newRuleDiff(e.set, rs)
 	}
 	diff := e.diff
+	e.noteExpected(diff)
 	e.pruneLifecycles(diff)
 	diff.deleted = diff.deleted[:0]
 	scope := rs.ScopeOf(e.key)
@@ -61,7 +66,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
-	if !diff.from.evaluatesLike(rs) || !diff.from.consents.equal(rs.consents) {
+	if diff.from.evaluation != rs.evaluation || !diff.from.consents.equal(rs.consents) {
 		e.applyConsents()
 	}
 	if b != nil {
@@ -72,7 +77,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		return
 	}
 	e.touchAll(diff.added)
-	if !diff.from.evaluatesLike(rs) { // another evaluation version or level may change any result
+	if diff.from.evaluation != rs.evaluation { // another evaluation version may change any result
 		for c := range rs.conds {
 			if !rs.conds[c].onDemand {
 				e.touch(condIndex(c))
@@ -218,7 +223,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 		diff.decisions[i] = int32(at)
 		now := &to.decisions[at]
-		same[at] = old.fingerprint == now.fingerprint && from.evaluatesLike(to)
+		same[at] = old.fingerprint == now.fingerprint && from.evaluation == to.evaluation
 		if old.audience.Definition != nil && (old.audience.Status == audience.Shadow) != (now.audience.Status == audience.Shadow) {
 			diff.shadowed[at] = old.audience.Status == audience.Shadow
 		}
@@ -230,5 +235,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 	}
 	diff.planMigrations()
 	diff.findRedefined()
+	diff.edited = len(diff.reevaluate)
+	diff.findCorrected()
 	return diff
 }

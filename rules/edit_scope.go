@@ -32,7 +32,7 @@ func ScopeOf(from, to *RuleSet) EditScope {
 // every record of a stored state keeps its meaning, so that their members may be unaffected.
 func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRecords bool) {
 	diff := newRuleDiff(from, to)
-	for _, d := range diff.reevaluate {
+	for _, d := range diff.reevaluate[:diff.edited] {
 		dec := &to.decisions[d]
 		if _, existed := from.decisionByName[dec.name]; existed && dec.audience.Definition != nil {
 			keys = append(keys, dec.audience.Audience)
@@ -45,7 +45,7 @@ func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRec
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if !from.evaluatesLike(to) || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held)+len(diff.changes) > 0 {
+	if from.evaluation != to.evaluation || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held)+len(diff.changes) > 0 {
 		return false
 	}
 	if from.forgetAnonymous != to.forgetAnonymous || !sameBlankExpiry(from, to) || !slices.EqualFunc(from.entities, to.entities, sameRetention) {

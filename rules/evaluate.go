@@ -110,6 +110,12 @@ func (e *Evaluator) Greet() {
 	}
 	e.state.known = true
 	e.markAll(e.set.first)
+	if e.set.level.ReadsConstantAttributes() {
+		for _, c := range e.set.constantDates {
+			e.touch(c)
+			e.markDependents(c) // it need not flip: an id that was merged has kept its record
+		}
+	}
 }
 
 // Count applies an event that was ingested at the evaluator's time, and has the sequence seq in its partition's

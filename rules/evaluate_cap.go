@@ -45,6 +45,7 @@ func (c *compiler) linkLimits() {
 	for i := range c.rs.decisions {
 		if d := &c.rs.decisions[i]; d.limit != nil && d.limit.Per == audience.PerDay {
 			d.day = newZoneRule(d.limit.Zone)
+			c.setZones(audience.Place{}, d.day)
 		}
 	}
 	for i := range c.rs.decisions {

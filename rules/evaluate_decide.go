@@ -61,9 +61,11 @@ type Change struct {
 	RawChanged bool
 	// WaitCause is the cause of the wait that an entry ends.
 	WaitCause WaitCause
-	decision  decisionIndex
-	gone      bool // the audience was deleted
-	expired   bool // see Dismiss
+	// Expected says that a change of level has only brought the entry forward, and is not its cause.
+	Expected bool
+	decision decisionIndex
+	gone     bool // the audience was deleted
+	expired  bool // see Dismiss
 }
 
 // finish ends an evaluation and returns its changes.
@@ -182,7 +184,7 @@ func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *mem
 
 	turnedFalse := was.raw && !rec.raw
 	byEdit := e.replaced != nil
-	if turnedFalse && byEdit && was.member {
+	if turnedFalse && byEdit && was.member && (dec.paused() || e.interrupts(rec.decision)) {
 		rec.interrupted = true
 	}
 }
@@ -317,6 +319,7 @@ func (e *Evaluator) emitChange(d decisionIndex, was, rec membershipState) {
 		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.heldOut
 		if !was.member && !was.grant {
 			c.WaitCause = e.waits.entryCause(rec)
+			c.Expected = e.waits.expects(d)
 		}
 		e.append(dec.maxKey, c)
 	}

@@ -16,6 +16,8 @@ func (e *Evaluator) resetStep() {
 
 	e.waits.cause = OwnWait
 	e.waits.direct = false
+	e.waits.near = false
+	e.waits.expected = e.waits.expected[:0]
 	clear(e.waits.restoring)
 
 	e.traitBuffers.begin()
@@ -30,6 +32,10 @@ func (e *Evaluator) resetStep() {
 // use selects a rule set, and makes room for its conditions and decisions.
 func (e *Evaluator) use(rs *RuleSet) {
 	e.set = rs
+	if e.zones.Level != rs.level {
+		e.zones.Level = rs.level
+		e.period = cachedPeriod{} // it knows its zone by name
+	}
 	e.scope = scopeIndex(rs.scopes.Index(e.key) + 1)
 	e.uncomparable.use(rs)
 	e.inexact.use(rs)

@@ -53,6 +53,9 @@ type waitTracker struct {
 	// restoring holds, for interrupted memberships, the result of restoresAt before the current message.
 	restoring map[decisionIndex]int64
 
+	expected []decisionIndex // see [Evaluator.noteExpected]
+	near     bool            // during [Evaluator.nearOutlook]
+
 	outlooks map[outlookKey]outlook
 	visited  map[decisionIndex]bool
 }
@@ -123,10 +126,13 @@ func (w *waitTracker) entryCause(rec membershipState) WaitCause {
 	if rec.waitCause != OwnWait {
 		return rec.waitCause
 	}
-	if rec.interrupted && w.cause == OwnWait {
+	if w.cause != OwnWait && !w.expects(rec.decision) {
+		return w.cause
+	}
+	if rec.interrupted {
 		return RuleChangeWait
 	}
-	return w.cause
+	return OwnWait
 }
 
 // trackWaits ends an evaluation. It drops the causes of waits that are over, and records the
@@ -143,6 +149,9 @@ func (e *Evaluator) trackWaits() {
 		known := len(w.before)
 		w.before = e.appendWaiting(w.before)
 		for _, now := range w.before[known:] {
+			if w.expects(now.decision) {
+				continue
+			}
 			if i, ok := slices.BinarySearchFunc(w.before[:known], now, compareWaiting); !ok || w.before[i].outlook < now.outlook {
 				e.setWaitCause(now.decision, w.cause)
 			}
@@ -151,6 +160,7 @@ func (e *Evaluator) trackWaits() {
 	e.endClockWaits()
 	e.endInterruptions()
 	w.cause, w.direct = OwnWait, false
+	w.expected = w.expected[:0]
 }
 
 // endClockWaits drops the cause of each audience just entered that depends on a time condition.
@@ -279,6 +289,9 @@ func (n *node) outlook(e *Evaluator, wanted bool) outlook {
 }
 
 func (e *Evaluator) leafOutlook(c condIndex, wanted bool) outlook {
+	if e.waits.near && e.set.conds[c].hasZone() {
+		return e.nearLeafOutlook(c)
+	}
 	if l, ok := e.set.conds[c].leaf.(waitingLeaf); ok {
 		return l.outlook(e, c, wanted)
 	}

@@ -88,7 +88,8 @@ func (e *Evaluator) Bulk(is bool) { e.waits.bulk = is }
 
 // isNewEntry reports whether a trigger sends the entry of a key that had a record.
 func (e *Evaluator) isNewEntry(was membershipState) bool {
-	return !was.member && !was.grant && !e.waits.bulk && e.waits.entryCause(was) == OwnWait
+	bulk := e.waits.bulk && !e.waits.expects(was.decision)
+	return !was.member && !was.grant && !bulk && e.waits.entryCause(was) == OwnWait
 }
 
 // holdsOut reports whether a member of an audience is held out. A member of an active

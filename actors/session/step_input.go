@@ -138,7 +138,9 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	if st.revised != 0 {
 		st.ev.Resume()
 	}
-	st.evaluate(st.onMessage(membership.CauseRuleChanged))
+	on := st.onMessage(membership.CauseRuleChanged)
+	on.finalizes = rs.Level() != old.Level()
+	st.evaluate(on)
 }
 
 // admitBackfill returns the part of a backfill that the key takes with a rule set, or nil. If that set is the

@@ -13,6 +13,7 @@ type evaluation struct {
 	seq       uint64 // of the message; 0 for a deadline
 	sessionID string // id of the session that just ended, which the transitions report
 	imported  bool   // the event is older than importedAfter
+	finalizes bool   // the input is a change of level
 	trigger
 }
 
@@ -121,13 +122,13 @@ func (st *step) describe(t *membership.Transition, e *evaluation, c *rules.Chang
 // which began its wait.
 func (e *evaluation) causeOf(c *rules.Change) membership.Cause {
 	switch {
-	case e.cause == membership.CauseRuleChanged, e.cause == membership.CauseImport:
+	case e.cause == membership.CauseRuleChanged && !c.Expected, e.cause == membership.CauseImport:
 		return e.cause
 	case c.WaitCause == rules.RuleChangeWait:
 		return membership.CauseRuleChanged
 	case c.WaitCause == rules.ImportWait:
 		return membership.CauseImport
-	case e.cause != "":
+	case e.cause != "" && !c.Expected:
 		return e.cause
 	case c.RawChanged:
 		return membership.CauseWindow

@@ -9,21 +9,31 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/base/level"
 )
 
 // zoneinfo is the IANA time zone database, release 2025c, from lib/time of Go 1.26. It is in the public
-// domain. Another release may change results, so replacing it must raise rules.EvaluationVersion.
+// domain. Level 22 has exactly these zones.
 //
 //go:embed zoneinfo.zip
 var zoneinfo string
 
+// zoneinfo23 has the zones that differ in release 2026f, for level 23. `make zones` writes it.
+//
+//go:embed zoneinfo_23.zip
+var zoneinfo23 string
+
 // Zones loads and caches time zones from the embedded database. It ignores the machine's database, because
 // every node must decide alike.
 type Zones struct {
-	known map[string]*time.Location
+	// Level selects the release of the database, and may change between calls. Zero is the newest.
+	Level level.Level
+
+	known map[*zip.File]*time.Location
 }
 
-// Zone returns the time zone of that IANA name as conditions see it. The
+// Zone returns the time zone of that IANA name as conditions see it at the newest level. The
 // empty name is UTC.
 func Zone(name string) (*time.Location, error) { return new(Zones).Load(name) }
 
@@ -44,21 +54,25 @@ func (z *Zones) Find(name string) *time.Location {
 	if name == "UTC" {
 		return time.UTC
 	}
-	if found := z.known[name]; found != nil {
-		return found
+	files := zoneFiles
+	if z.Level != 0 && !z.Level.HasCurrentZones() {
+		files = baseZoneFiles
 	}
-	file := zoneFiles[name]
+	file := files[name]
 	if file == nil {
 		return nil
+	}
+	if found := z.known[file]; found != nil {
+		return found
 	}
 	zone, err := loadZone(file.Name, file)
 	if err != nil {
 		panic(fmt.Sprintf("audience: time zone %s of the database in the program: %v", name, err))
 	}
 	if z.known == nil {
-		z.known = make(map[string]*time.Location)
+		z.known = make(map[*zip.File]*time.Location)
 	}
-	z.known[file.Name] = zone
+	z.known[file] = zone
 	return zone
 }
 
@@ -67,15 +81,20 @@ func (z *Zones) Nearest(name string) string {
 	return NearestWord(name, slices.Sorted(maps.Keys(zoneFiles)))
 }
 
-// zoneFiles indexes zoneinfo by the zone's name. It is never changed.
-var zoneFiles = indexZones()
+// The zones of level 22 and of the newest level, by name. They are never changed.
+var (
+	baseZoneFiles = indexZones(nil, zoneinfo)
+	zoneFiles     = indexZones(baseZoneFiles, zoneinfo23)
+)
 
-func indexZones() map[string]*zip.File {
-	archive, err := zip.NewReader(strings.NewReader(zoneinfo), int64(len(zoneinfo)))
+// indexZones returns the zones of an archive, and those of base that it lacks.
+func indexZones(base map[string]*zip.File, zipped string) map[string]*zip.File {
+	archive, err := zip.NewReader(strings.NewReader(zipped), int64(len(zipped)))
 	if err != nil {
 		panic("audience: the time zone database in the program: " + err.Error())
 	}
 	files := make(map[string]*zip.File, len(archive.File))
+	maps.Copy(files, base)
 	for _, f := range archive.File {
 		if !strings.HasSuffix(f.Name, "/") {
 			files[f.Name] = f

@@ -1,9 +1,12 @@
 package audience
 
 import (
+	"hash/crc32"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/base/level"
 )
 
 func TestZone(t *testing.T) {
@@ -53,5 +56,31 @@ func TestZonesLoad(t *testing.T) {
 	}
 	if loaded < 590 {
 		t.Errorf("got %d zones, want at least 590", loaded)
+	}
+}
+
+func TestZonesFollowTheLevel(t *testing.T) {
+	noon := time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
+	var z Zones // one cache serves both levels
+	for name, want := range map[string][2]int{
+		"America/Vancouver": {4, 5}, "Canada/Pacific": {4, 5}, "America/Edmonton": {5, 6}, "America/Havana": {7, 8},
+		"Africa/Casablanca": {13, 12}, "Europe/Paris": {13, 13},
+	} {
+		var got [2]int
+		for i, at := range []level.Level{level.Base, level.Newest} {
+			z.Level = at
+			got[i] = noon.In(z.Find(name)).Hour()
+		}
+		if got != want {
+			t.Errorf("%s: got the hours %v, want %v", name, got, want)
+		}
+	}
+}
+
+// Nodes of 0.8.0 have this file, and must decide alike.
+func TestReleasedZonesAreUnchanged(t *testing.T) {
+	const want = 0xa2a3757e
+	if got := crc32.ChecksumIEEE([]byte(zoneinfo)); got != want {
+		t.Errorf("checksum of zoneinfo.zip: got %#x, want %#x", got, uint32(want))
 	}
 }

@@ -1,0 +1,173 @@
+package session_test
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// On 2027-01-01, level 23 moves Vancouver from UTC-8 to UTC-7, and Casablanca from UTC+1 to UTC.
+const (
+	vancouverDay  = "{time: {hour: {gte: 9, lt: 21}, tz: America/Vancouver}}"
+	casablancaDay = "{time: {hour: {gte: 9, lt: 21}, tz: Africa/Casablanca}}"
+	hasCart       = "{event: Cart, within: 30d}"
+	beforeSale    = "{attribute: sale, within_next: 30d}"
+	saleAttribute = "\n---\nattribute: sale\nvalue: {formula: \"'2027-01-20'\"}"
+	onceOnly      = "\nmax_entries: {count: 1, per: lifetime, new_entries_only: true}"
+)
+
+// newLevelScript starts a user at level 22, with an audience a. The line "rules final" raises the level.
+func newLevelScript(t *testing.T, when string) *script {
+	t.Helper()
+	sc := &script{t: t, sets: map[string]*rules.RuleSet{}, ev: rules.NewEvaluator()}
+	for name, at := range map[string]level.Level{"": level.Base, "final": level.Newest} {
+		defs, err := rules.Parse("rules.yaml", []byte("audience: a\nwhen: "+when))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var versioned []audience.Versioned
+		for _, d := range defs {
+			versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
+		}
+		if sc.sets[name], err = rules.CompileAt(rules.EvaluationVersion, at, uint64(at), versioned); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sc.set = sc.sets[""]
+	sc.session = session.New("u", sc.set, sc.cfg)
+	return sc
+}
+
+// runIn2027 applies lines whose times count from 2027-01-01, and lists the transitions with their times in UTC.
+func (sc *script) runIn2027(timeline string) string {
+	var got []string
+	for line := range strings.SplitSeq(timeline, "; ") {
+		sc.restore()
+		sc.set = sc.session.Rules()
+		out, err := sc.session.Step(sc.ev, sc.input("365d"+line))
+		if err != nil {
+			sc.t.Fatalf("%s: %v", line, err)
+		}
+		for _, x := range out.Transitions {
+			got = append(got, fmt.Sprintf("%s %s %s %s", time.UnixMilli(x.Position.At).UTC().Format("15:04"), x.Kind, x.Audience, x.Cause))
+		}
+	}
+	return strings.Join(got, "; ")
+}
+
+type levelCase struct{ when, timeline, want string }
+
+func correctedClockCases() map[string]levelCase {
+	return map[string]levelCase{
+		"forward past the opening hour": {
+			vancouverDay + onceOnly, "10h track Cart; 16h30m rules final; 42h tick",
+			"16:30 entered a window; 04:00 exited a window",
+		},
+		"a follower is reminded too": {
+			vancouverDay + "\n---\naudience: b\nfollow: true\nwhen: {audience: a}", "10h track Cart; 16h30m rules final",
+			"16:30 entered a window; 16:30 entered b window",
+		},
+		"hold_for starts at the skipped hour": {
+			vancouverDay + "\nhold_for: 10m", "10h track Cart; 16h30m rules final; 18h tick", "16:40 entered a deadline",
+		},
+		"forward past the closing hour": {
+			vancouverDay, "1h track Cart; 4h30m rules final; 18h tick",
+			"01:00 entered a session_start; 04:30 exited a rule_changed; 16:00 entered a window",
+		},
+		"back before the opening hour": {
+			casablancaDay, "1h track Cart; 8h30m rules final; 10h tick",
+			"08:00 entered a window; 08:30 exited a rule_changed; 09:00 entered a rule_changed",
+		},
+		"back before a single hour": {
+			"{time: {hour: {eq: 9}, tz: Africa/Casablanca}}", "1h track Cart; 8h30m rules final; 9h tick",
+			"08:00 entered a window; 08:30 exited a rule_changed; 09:00 entered a rule_changed",
+		},
+		"back before the closing hour": {
+			casablancaDay, "19h track Cart; 20h30m rules final; 34h tick",
+			"19:00 entered a session_start; 20:00 exited a window; 20:30 entered a rule_changed; 21:00 exited a window; 09:00 entered a window",
+		},
+		"a limit is not spent silently": {
+			casablancaDay + "\nmax_entries: {count: 1, per: lifetime}", "20h15m track Cart; 20h30m rules final", "20:30 entered a window",
+		},
+		"a birthday begins": {
+			"{trait: born, within_last: 1d, yearly: true, tz: {trait: zone}}",
+			`1h traits {"born":"1990-01-01","zone":"America/Vancouver"}; 7h30m rules final`, "07:30 entered a window",
+		},
+		"a calendar window ends earlier": {
+			"{event: Cart, within: {this: day, tz: America/Vancouver}}", "1h track Cart; 2h rules final; 9h tick",
+			"01:00 entered a session_start; 07:00 exited a window",
+		},
+		"a daily limit ends": {
+			"{event: Cart, within: 1h}\nmax_entries: {count: 1, per: day, tz: America/Vancouver}",
+			"1h track Cart; 7h15m track Cart; 7h30m rules final",
+			"01:00 entered a session_start; 02:00 exited a window; 07:30 entered a deadline",
+		},
+		"where is matched once": {
+			"{event: Cart, where: {due: {more_than_ago: 1m, tz: America/Vancouver}}, within: 1d}",
+			`7h20m track Cart {"properties":{"due":"2027-01-01"}}; 7h30m rules final; 7h40m track Cart {"properties":{"due":"2027-01-01"}}`,
+			"07:40 entered a event",
+		},
+	}
+}
+
+func TestFinalizing(t *testing.T) {
+	t.Parallel()
+	cases := map[string]levelCase{
+		"an unaffected wait": {hasCart + "\nhold_for: 2h", "1h track Cart; 2h rules final; 4h tick", "03:00 entered a deadline"},
+		"a message that a merge defers": {
+			hasCart, `1h identify {"anonymousId":"guest"}; 1h1s track Cart; 1h2s rules final; 2h tick`, "01:00 entered a event",
+		},
+		"a constant date for a new user":    {beforeSale + saleAttribute, "1h rules final; 2h track Cart", "02:00 entered a session_start"},
+		"a constant date for a stored user": {beforeSale + saleAttribute, "1h track Cart; 2h rules final", "02:00 entered a rule_changed"},
+		"a constant date during a merge": {
+			beforeSale + saleAttribute, `1h identify {"anonymousId":"guest"}; 1h2s rules final; 2h tick`, "01:00 entered a rule_changed",
+		},
+		"a constant date begins a silent wait": {
+			"{all: [" + beforeSale + ", " + vancouverDay + "]}" + onceOnly + saleAttribute,
+			"10h track Cart; 11h rules final; 18h tick", "16:00 entered a rule_changed",
+		},
+		"a constant date that was already read": {
+			"{all: [" + hasCart + ", " + beforeSale + ", " + vancouverDay + "]}" + saleAttribute,
+			"10h track Cart; 11h rules final; 18h tick", "16:00 entered a window",
+		},
+		"a default date": {
+			beforeSale + "\n---\nattribute: sale\nvalue: {formula: \"own == null ? '2027-01-20' : own\", with: {own: {trait: sale}}}",
+			"1h rules final; 2h track Cart", "02:00 entered a session_start",
+		},
+	}
+	maps.Copy(cases, correctedClockCases())
+	for name, c := range cases {
+		if got := newLevelScript(t, c.when).runIn2027(c.timeline); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+func TestFinalizingRewritesOnlyAffectedUsers(t *testing.T) {
+	t.Parallel()
+	for _, when := range []string{
+		"{all: [" + hasCart + ", {time: {hour: {gte: 9, lt: 21}, tz: {trait: zone}}}]}",
+		"{event: Cart, within: {this: month, tz: {trait: zone}}}",
+		"{trait: born, within_last: 1d, yearly: true, tz: {trait: zone}}",
+	} {
+		for zone, want := range map[string]bool{"Europe/Paris": true, "America/Vancouver": false} {
+			sc := newLevelScript(t, when)
+			sc.runIn2027(`10h traits {"born":"1990-02-01","zone":"` + zone + `"}; 10h track Cart`)
+			got := session.NewProbe(sc.cfg).Unaffected("u", sc.session.Encode(nil), sc.set, sc.input("365d12h rules final"))
+			if got != want {
+				t.Errorf("%s in %s: got unaffected %t, want %t", when, zone, got, want)
+			}
+		}
+	}
+	sc := newLevelScript(t, hasCart)
+	if scope := rules.ScopeOf(sc.set, sc.sets["final"]); !scope.Dormant {
+		t.Errorf("without a zone: got %+v, want a change that needs no scan", scope)
+	}
+}

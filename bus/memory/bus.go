@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -18,6 +19,8 @@ type Bus struct {
 	Decide func(evaluation int, defs []audience.Versioned) []audience.Versioned
 	// Configure, if it is set, gives a rule set the settings of its revision.
 	Configure func(*rules.RuleSet) *rules.RuleSet
+	// Levels holds the level of each revision. A missing one has the newest.
+	Levels map[uint64]level.Level
 
 	now     func() int64 // the server's clock, Unix nanoseconds
 	stored  store
@@ -116,7 +119,8 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 			defs = b.Decide(r.Evaluation, defs)
 		}
 		var err error
-		if set, err = rules.CompileFor(r.Evaluation, r.Revision, defs); err != nil {
+		at := cmp.Or(b.Levels[r.Revision], level.Newest)
+		if set, err = rules.CompileAt(r.Evaluation, at, r.Revision, defs); err != nil {
 			panic(fmt.Sprintf("memory: revision %d: %v", r.Revision, err))
 		}
 		if b.Configure != nil {

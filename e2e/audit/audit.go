@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -19,6 +20,8 @@ type Config struct {
 	// Revisions holds the definitions of each revision that the log names. Revision 0, which is active before
 	// the first, is empty unless it is given.
 	Revisions map[uint64][]audience.Versioned
+	// Levels holds the level of each revision. A missing one has the newest.
+	Levels map[uint64]level.Level
 	// Upgrades are the changes of evaluation version, in order.
 	Upgrades []Upgrade
 	// Panicked reports whether a panic was injected into a message's step. It may be nil.
@@ -196,8 +199,10 @@ func verdictsOf(tls []*timeline) []Verdict {
 
 // newTimeline returns the timeline of an empty log.
 func newTimeline(cfg *Config, exprs expressions, revisions map[uint64][]audience.Versioned) *timeline {
+	first := newRuleSet(nil, 0, 0, 0, revisions[0])
+	first.level = cfg.levelOf(0)
 	return &timeline{
-		cfg: cfg, exprs: exprs, revisions: revisions, ruleSets: []*ruleSet{newRuleSet(nil, 0, 0, 0, revisions[0])},
+		cfg: cfg, exprs: exprs, revisions: revisions, ruleSets: []*ruleSet{first},
 		steps: make(map[membership.UserKey][]step), sources: make(map[source]head),
 		remoteLinks: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]lateBackfill),
 		addressSources: make(map[source]bool),
@@ -286,6 +291,7 @@ func (tl *timeline) upgrade(seq uint64) {
 		last := tl.ruleSets[len(tl.ruleSets)-1]
 		tl.revisions = tl.upgrades[0].Revisions
 		rules := newRuleSet(last, last.revision, tl.upgrades[0].After, tl.verdict.LogTime, tl.revisions[last.revision])
+		rules.level = last.level
 		rules.firstOrder, rules.knew = upgradeOrder, tl.upgrades[0].Knew
 		tl.ruleSets, tl.upgrades = append(tl.ruleSets, rules), tl.upgrades[1:]
 	}
@@ -351,6 +357,7 @@ func (tl *timeline) addRules(m *Message) error {
 		return fmt.Errorf("message %d puts revision %d in force, which is not given", m.Seq, revision)
 	}
 	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs)
+	rules.level = tl.cfg.levelOf(revision)
 	rules.remoteLinks = tl.remoteLinksFor(revision)
 	rules.planBackfill(last, change.Keep, defs)
 	if late := rules.at - change.Defined; change.Fixed || change.Defined > 0 && late >= 0 && late <= margin(change.Keep) {

@@ -41,7 +41,7 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	case *audience.ContextProperty:
 		return len(k.events) > 0 && holds(k.latestContext(c), k.zoned(&c.Comparison), k.now)
 	case *audience.AttributeRef:
-		return holds(k.attribute(c.Path), k.zoned(&c.Comparison), k.now)
+		return holds(k.attribute(c.Path), k.zoned(&c.Comparison), k.comparedAt(c))
 	case *audience.Formula:
 		return holds(k.yield(&c.Value, readsAll), &audience.Comparison{Operators: []audience.Operator{{Op: audience.OpEq, Operand: true}}}, k.now)
 	case *audience.Membership:

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,11 +13,18 @@ import (
 )
 
 // location is the zone that a tz stands for, given the user's current traits.
-func (k *keyAudit) location(z audience.TimeZone) *time.Location {
-	if name, isText := k.trait(z.Trait).(string); isText && z.Trait != "" && name != "" && fixedZone(name) != nil {
-		return fixedZone(name)
+func (k *keyAudit) location(z audience.TimeZone) *time.Location { return fixedZone(k.zoneName(z)) }
+
+// zoneName is the name of that zone, for [fixedZone].
+func (k *keyAudit) zoneName(z audience.TimeZone) string {
+	release := ""
+	if !k.level().HasCurrentZones() {
+		release = oldZone
 	}
-	return fixedZone(z.Name)
+	if name, isText := k.trait(z.Trait).(string); isText && z.Trait != "" && name != "" && fixedZone(release+name) != nil {
+		return release + name
+	}
+	return release + strings.TrimPrefix(z.Name, oldZone)
 }
 
 // Caches of fixedZone and firstOf, which are slow.
@@ -26,8 +34,7 @@ var knownZones, knownStarts sync.Map
 func fixedZone(name string) *time.Location {
 	where, known := knownZones.Load(name)
 	if !known {
-		found, _ := audience.Zone(name) // data, not evaluation
-		where, _ = knownZones.LoadOrStore(name, found)
+		where, _ = knownZones.LoadOrStore(name, loadZone(name))
 	}
 	return where.(*time.Location) //nolint:forcetypeassert // stored above
 }
@@ -160,17 +167,22 @@ func (k *keyAudit) dateInstants(v any, c *audience.Comparison, consider func(int
 
 // zoned is a comparison with the user's zone in place of each tz.
 func (k *keyAudit) zoned(c *audience.Comparison) *audience.Comparison {
+	return withZones(c, k.zoneName)
+}
+
+// withZones is a comparison with a name in place of each tz.
+func withZones(c *audience.Comparison, name func(audience.TimeZone) string) *audience.Comparison {
 	out := *c
 	out.Operators = slices.Clone(c.Operators)
 	for i := range out.Operators {
 		op := &out.Operators[i]
-		if op.Zone.Trait != "" {
-			op.Zone = audience.TimeZone{Name: k.location(op.Zone).String()}
+		if op.Zone != (audience.TimeZone{}) {
+			op.Zone = audience.TimeZone{Name: name(op.Zone)}
 		}
 		if rows, isSome := op.Operand.(*audience.Rows); isSome {
 			inner := &audience.Rows{Count: rows.Count}
 			for j := range rows.Where {
-				inner.Where = append(inner.Where, *k.zoned(&rows.Where[j]))
+				inner.Where = append(inner.Where, *withZones(&rows.Where[j], name))
 			}
 			op.Operand = inner
 		}

@@ -13,7 +13,7 @@ func matches(e *entry, m *audience.Match) bool {
 		return false
 	}
 	for i := range m.Where {
-		if w := &m.Where[i]; w.Path != anyCall && w.Path != isTrusted && !refers(w) && !holds(e.field(w.Path), w, e.o) {
+		if w := &m.Where[i]; w.Path != anyCall && w.Path != isTrusted && !refers(w) && !holds(e.field(w.Path), e.zoned(w), e.o) {
 			return false
 		}
 	}

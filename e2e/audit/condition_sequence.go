@@ -71,7 +71,7 @@ func fitsRefs(c *audience.Sequence, chosen list, m *audience.Match, e *entry) bo
 				w.Operators[i].Operand = chosen[step].field(path)
 			}
 		}
-		if !holds(e.field(w.Path), &w, e.o) {
+		if !holds(e.field(w.Path), e.zoned(&w), e.o) {
 			return false
 		}
 	}

@@ -47,6 +47,7 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 	w.until, w.margin = f.at, margin(keep)
 	if len(w.conditions)+len(w.context) > 0 {
 		w.fresh = newRuleSet(nil, f.revision, 0, 0, defs)
+		w.fresh.level = f.level
 		w.fresh.backfills = f
 		f.plan = w
 	}

@@ -3,6 +3,7 @@ package audit
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -10,7 +11,8 @@ import (
 // ruleSet is one revision's definitions as a log activated them, with the history of their conditions.
 type ruleSet struct {
 	revision   uint64
-	seq        uint64 // of the message that activated it; 0 for the first
+	level      level.Level // zero is the newest
+	seq        uint64      // of the message that activated it; 0 for the first
 	at         int64
 	scope      string // the entity, or "" for users
 	undeclared bool   // this revision lacks that entity

@@ -21,11 +21,13 @@ const oldEvent membership.Cause = "old"
 type attribution struct {
 	cause  membership.Cause
 	before map[membership.AudienceKey]int
+	// expected has the audiences whose waits keep their cause. It is nil unless the level changes.
+	expected map[membership.AudienceKey]bool
 }
 
 // noteInput notes how close each entry is before an input is applied.
 func (k *keyAudit) noteInput(cause membership.Cause) {
-	k.input = attribution{cause, make(map[membership.AudienceKey]int)}
+	k.input = attribution{cause: cause, before: make(map[membership.AudienceKey]int)}
 	for _, key := range k.rules.order {
 		k.input.before[key] = k.closeness(key)
 	}
@@ -42,7 +44,7 @@ func (k *keyAudit) trackWaits() {
 		switch now := k.closeness(key); {
 		case now == no:
 			a.waitCause = ""
-		case k.input.cause != "" && now > k.input.before[key]:
+		case k.input.cause != "" && now > k.input.before[key] && !k.input.expected[key]:
 			a.waitCause = k.input.cause
 		}
 	}
@@ -104,6 +106,9 @@ func (k *keyAudit) prospect(key membership.AudienceKey, negated bool) int {
 
 // threeValued is the result of a condition; negated says that the entry needs it to be false.
 func (k *keyAudit) threeValued(c audience.Condition, negated bool) int {
+	if k.near && hasZone(c) {
+		return k.nearResult(c)
+	}
 	switch c := c.(type) {
 	case *audience.Group:
 		switch c.Kind {
@@ -175,7 +180,7 @@ func (c cause) delayed(wait membership.Cause) cause {
 // has postponed the entry is not modelled.
 func (k *keyAudit) restoredCause(key membership.AudienceKey) membership.Cause {
 	switch a := k.audiences[key]; {
-	case a.interrupted == 0 || k.input.cause != "":
+	case a.interrupted == 0, k.input.cause != "" && !k.input.expected[key]:
 		return ""
 	case a.interrupted != k.applied:
 		k.markInexact(map[string]bool{inexactLinger: true})

@@ -47,5 +47,8 @@ func (k *keyAudit) followWait(a *lifecycle, d *audience.Definition) {
 	original, follows := followed(d)
 	if wait, entered := k.endedWaits[original]; follows && entered {
 		a.waitCause, a.interrupted = wait, 0
+		if k.input.expected != nil {
+			k.input.expected[d.Audience] = k.input.expected[original]
+		}
 	}
 }

@@ -30,6 +30,8 @@ type entry struct {
 	declines []string     // the consents that it withdraws only for its anonymous id
 	consent  string       // the trait, if the entry is only the value of a consent
 	consentValue
+
+	oldZones bool // it was matched at level 22
 }
 
 // compare orders entries by event time, then by log position.

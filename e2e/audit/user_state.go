@@ -28,8 +28,10 @@ type keyAudit struct {
 	wait          *wait        // nil unless the key waits for another id's history
 	input         attribution
 	revising      bool
-	decidedAsUser bool // at the latest evaluation
-	backfill      bool // it is a replay for a change of rules, which never waits
+	near          bool            // during nearProspect
+	constantsRead map[string]bool // by identity; see comparedAt
+	decidedAsUser bool            // at the latest evaluation
+	backfill      bool            // it is a replay for a change of rules, which never waits
 	// renamedTo is the key's new id, if it was the previousId of the latest alias call that
 	// named it; aliasAt is when that happened.
 	renamedTo membership.UserKey
@@ -114,6 +116,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		linksFrom:     -1,
 		refused:       new([]refusedLink),
 		stranded:      new(list),
+		constantsRead: make(map[string]bool),
 		everGranted:   make(map[string]bool),
 		inexact:       make(map[string]bool),
 		uncertainties: make(map[membership.AudienceKey][]uncertainty),
@@ -201,6 +204,7 @@ func (k *keyAudit) apply(s step) []transfer {
 	e := &entry{
 		body: s.body, o: eventTime(s.body.timestamp, s.at, s.message.Time/1_000_000), at: s.at,
 		partition: k.partition, seq: s.message.Seq, revision: k.rules.revision, declared: k.rules.consents,
+		oldZones: !k.level().HasCurrentZones(),
 	}
 	e = e.withoutUntrustedGrants()
 	if o := e.origin; o != nil { // its sender has checked the messageId, and corrected the time
@@ -363,6 +367,9 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.place(rules.at, rules.seq)
 	k.position.Order = max(k.position.Order, rules.firstOrder)
 	k.noteInput(membership.CauseRuleChanged)
+	if rules.level != k.rules.level {
+		k.noteExpected(rules)
+	}
 	before, left := k.rules, k.collectInherited(rules)
 	k.changedAt = k.changesUnder(rules)
 	traitsBefore := k.history
@@ -385,6 +392,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	}
 	k.backfillConditions(cfg, rules, steps)
 	k.inherit(left)
+	k.readConstants(before)
 	if k.retracted {
 		k.markAllUncertain()
 	}
@@ -413,7 +421,7 @@ func (k *keyAudit) revise(before *ruleSet) {
 			all[key] = d
 		}
 	}
-	if k.wait != nil {
+	if k.wait != nil && before.level == k.rules.level {
 		k.wait.note(cause{word: membership.CauseRuleChanged})
 	}
 	for _, key := range evaluationOrder(all) {
@@ -485,9 +493,12 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 		k.followWait(a, d.Definition)
 	}
 	if flipped && !truth && a.member && k.revising {
-		a.interrupted = k.applied
+		k.interrupt(key)
 	}
 	was, is := a.member, a.decide(d.Definition, k, why.ended != nil || why.noSession)
+	if is && !was && !a.offered && k.input.expected[key] {
+		why.word = "" // as if the time had passed
+	}
 	carried, wait := a.carried(), a.waitCause
 	if a.offered {
 		wait = ""

@@ -8,7 +8,10 @@ import (
 
 // zoneNames are zones with many different midnights, the extreme offsets among them, and
 // with changes of offset. Those of Havana and Santiago skip or repeat midnight.
-func zoneNames() []string {
+func (s *Source) zoneNames() []string {
+	if s.acrossLevels {
+		return correctedZones()
+	}
 	return []string{
 		"Europe/London", "America/New_York", "Asia/Kolkata", "Australia/Lord_Howe", "Pacific/Kiritimati", "Etc/GMT+12",
 		"Pacific/Pago_Pago", "Pacific/Auckland", "Atlantic/Azores", "America/Havana", "America/Santiago", "America/Denver", "Asia/Tokyo",
@@ -19,7 +22,7 @@ func zoneNames() []string {
 func (d *generator) timeZone() audience.TimeZone {
 	z := audience.TimeZone{Trait: pick(d.Source, "", "timezone")}
 	if d.chance(75) {
-		z.Name = pick(d.Source, zoneNames()...)
+		z.Name = pick(d.Source, d.zoneNames()...)
 	}
 	return z
 }
@@ -56,7 +59,7 @@ func birthday(s *Source, now int64) any {
 // calendarTraits adds a zone and a birthday to some trait updates.
 func (t *Traffic) calendarTraits(traits map[string]any, now int64) {
 	if t.chance(45) {
-		traits["timezone"] = pick(t.Source, zoneNames()...)
+		traits["timezone"] = pick(t.Source, t.zoneNames()...)
 		if t.chance(20) {
 			traits["timezone"] = pick[any](t.Source, "UTC", "Mars/Olympus", "europe/london", "Europe/", "", 2, []any{"Asia/Tokyo"}, nil)
 		}

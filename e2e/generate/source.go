@@ -9,7 +9,8 @@ import (
 // Source draws at random. It is not safe for concurrent use.
 type Source struct {
 	*rand.Rand
-	long bool // see Long
+	long         bool // see Long
+	acrossLevels bool // see AcrossLevels
 }
 
 // New returns the source of a seed. Streams of one seed are independent.

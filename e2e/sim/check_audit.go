@@ -20,7 +20,7 @@ func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 		panicked[log[i].Seq] = bytes.Contains(log[i].Payload, []byte(generate.PanicPrefix))
 	}
 	return audit.Config{
-		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Upgrades: w.upgrades(p),
+		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Levels: w.bus.Levels, Upgrades: w.upgrades(p),
 		Forget: w.userConfig().Forget, NoActivity: w.userConfig().NoActivity,
 		ForgetAnonymous: w.retentions(w.forgetAnonymous), ForgetBlank: w.retentions(w.forgetBlank), Expired: w.expired,
 		Knew:     func(key membership.UserKey, seq uint64) bool { return w.hadState[stepID{logPlace{p, seq}, key}] },

@@ -34,10 +34,11 @@ type transferPlace struct {
 }
 
 func (w *world) newReference(p int) (*reference, error) {
-	d, err := newDriver(nil, w.userConfig(), w.bus.Definitions())
+	sets, err := compileAt(w.bus.Levels, w.bus.Definitions())
 	if err != nil {
 		return nil, err
 	}
+	d := newDriverOf(nil, w.userConfig(), sets)
 	for revision, set := range d.sets {
 		d.sets[revision] = w.configure(set)
 	}

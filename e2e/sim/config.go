@@ -30,6 +30,9 @@ type Config struct {
 	Blank bool
 	// Pages adds many queries, and compares the membership records that they get with the stored ones.
 	Pages bool
+	// Finalize starts at the previous release's level, with audiences whose results it corrects, and finalizes
+	// at a random step.
+	Finalize bool
 	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
 	Upgrade Upgrade

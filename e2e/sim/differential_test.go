@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -29,6 +30,7 @@ var (
 // differentialCase is a case of the differential test: random audiences and a random log of a few keys.
 type differentialCase struct {
 	revisions map[uint64][]audience.Versioned
+	levels    map[uint64]level.Level // nil in most cases
 	log       []audit.Message
 	applied   map[uint64]uint64 // revision by sequence of its message
 	now       int64
@@ -54,7 +56,7 @@ func beginnings() []int64 {
 		time.Date(2026, 11, 1, 5, 20, 0, 0, time.UTC).UnixMilli(),  // New York, back
 		time.Date(2026, 10, 3, 14, 50, 0, 0, time.UTC).UnixMilli(), // Lord Howe, forward
 		time.Date(2027, 4, 3, 14, 20, 0, 0, time.UTC).UnixMilli(),  // Lord Howe, back
-		time.Date(2027, 3, 14, 4, 20, 0, 0, time.UTC).UnixMilli(),  // Havana skips midnight
+		time.Date(2028, 3, 12, 4, 20, 0, 0, time.UTC).UnixMilli(),  // Havana skips midnight
 		time.Date(2027, 2, 28, 9, 20, 0, 0, time.UTC).UnixMilli(),  // a week and a February without a 29th end
 	}
 }
@@ -155,12 +157,13 @@ func (c *differentialCase) change(source *generate.Source, revision uint64, defs
 
 // compare runs a case on the engine and the auditor, and returns the differences and the verdict.
 func (c *differentialCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, error) {
-	d, err := newDriver(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
+	sets, err := compileAt(c.levels, c.revisions)
 	if err != nil {
 		return nil, audit.Verdict{}, err
 	}
+	d := newDriverOf(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, sets)
 	c.configure(d)
-	cfg := audit.Config{Partitions: 1, Revisions: c.revisions, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
+	cfg := audit.Config{Partitions: 1, Revisions: c.revisions, Levels: c.levels, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
 	verdict, err := audit.Partition(cfg, slices.Values(c.log))
 	if err != nil {
 		return nil, verdict, err

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -89,9 +91,14 @@ func newDriverOf(source *generate.Source, cfg session.Config, sets map[uint64]*r
 
 // compileAll compiles the revisions, including the empty revision 0.
 func compileAll(revisions map[uint64][]audience.Versioned) (map[uint64]*rules.RuleSet, error) {
+	return compileAt(nil, revisions)
+}
+
+// compileAt is compileAll with the revisions' levels. A missing one is the newest.
+func compileAt(levels map[uint64]level.Level, revisions map[uint64][]audience.Versioned) (map[uint64]*rules.RuleSet, error) {
 	sets := make(map[uint64]*rules.RuleSet)
 	for revision := range uint64(len(revisions) + 1) {
-		set, err := rules.Compile(revision, revisions[revision])
+		set, err := rules.CompileAt(rules.EvaluationVersion, cmp.Or(levels[revision], level.Newest), revision, revisions[revision])
 		if err != nil {
 			return nil, fmt.Errorf("revision %d: %w", revision, err)
 		}

@@ -40,6 +40,7 @@ func (w *world) stop() {
 	if w.stops.IntN(2) == 0 || !compiles(then) {
 		then = withPaused(all[newest], key)
 	}
+	w.inheritLevels(base, newest)
 	revision := w.bus.DefineStop(base, interim, then)
 	if w.trace.line(w.turn, "stop %s: revision %d follows %d", key, revision-1, base); w.bus.Released() == revision-1 {
 		w.faults["stop ahead of a change"]++

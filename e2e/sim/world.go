@@ -37,6 +37,8 @@ type world struct {
 	upgraded   [partitions]uint64 // the checkpoints at which the later version started
 	failed     error              // the upgrade's error
 
+	finalization *finalization // nil without Config.Finalize
+
 	produced     int
 	purged       [partitions][]partition.Message // from the beginning of each log
 	keyAt        map[logPlace]membership.UserKey // the key of each produced message
@@ -116,28 +118,32 @@ func newWorld(cfg Config) *world {
 	}
 	w.bus = memory.New(partitions, func() int64 { return w.now + w.server })
 	w.bus.Decide, w.bus.Configure = decide, w.configure
-	w.traffic = generate.New(cfg.Seed, 2).Traffic(users)
+	if cfg.Finalize {
+		w.planFinalization()
+	}
+	begin := w.milli()
+	w.traffic = w.newSource(2).Traffic(users)
 	w.traffic.Malformed, w.traffic.Panics, w.traffic.Merged = 15, 8, w.audited()
 	w.traffic.ManyTraits = cfg.Language == generate.Changing
 	if w.hasVisitors() {
 		w.traffic.Visitors, w.expired = visitors, make(map[membership.UserKey][]int64)
 	}
-	w.audiences = generate.New(cfg.Seed, 3).Audiences(cfg.Language, start)
+	w.audiences = w.newSource(3).Audiences(cfg.Language, begin)
 	if cfg.Blank {
 		w.audiences.Gated().Sessionless()
 		w.traffic.FewTraits = true
 	}
 	if cfg.Language == generate.Whole && cfg.Seed%5 == 3 {
-		w.values = generate.New(cfg.Seed, 29).Values(start)
+		w.values = w.newSource(29).Values(begin)
 	}
 	if cfg.Seed%3 == 1 {
-		w.measurements = generate.New(cfg.Seed, 31).Measurements(start)
+		w.measurements = w.newSource(31).Measurements(begin)
 	}
 	if cfg.Seed%4 == 2 {
-		w.caps = generate.New(cfg.Seed, 43).Caps(start)
+		w.caps = w.newSource(43).Caps(begin)
 	}
 	if cfg.Entities {
-		w.entities = generate.New(cfg.Seed, 59).Entities(start, w.values == nil && cfg.Seed%3 == 0)
+		w.entities = w.newSource(59).Entities(begin, w.values == nil && cfg.Seed%3 == 0)
 		w.traffic.Entities = w.entities
 	}
 	_, defs := w.audiences.Grow(w.initialAudiences())
@@ -173,6 +179,10 @@ func (w *world) define(defs []audience.Versioned) {
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1), !w.cfg.SmallEdits))
 	}
+	if w.finalization != nil {
+		defs = slices.Concat(defs, w.finalization.corrected)
+	}
+	w.inheritLevels(w.newestRevision())
 	revision := w.bus.Define(defs)
 	w.trace.line(w.turn, "define revision %d of %d audiences", revision, len(defs))
 }

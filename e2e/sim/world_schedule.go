@@ -23,6 +23,7 @@ func (w *world) run() {
 				return
 			}
 		}
+		w.finalizeIfDue()
 		if w.cfg.Pages && w.chance(10) {
 			w.query()
 		}

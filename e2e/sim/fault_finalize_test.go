@@ -1,0 +1,91 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// TestFinalize raises the level at a random step, amid all other faults.
+func TestFinalize(t *testing.T) {
+	first, n := *firstFlag, uint64(1+*seedsFlag/20)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	faults := make(map[string]int)
+	for _, cfg := range []Config{{Language: drawn()}, {SignIns: true}} {
+		cfg.Finalize, cfg.Trace = true, *seedFlag >= 0 && testing.Verbose()
+		for _, r := range runSeeds(first, n, cfg) {
+			add(faults, r.report.Faults)
+			if r.report.Red() {
+				t.Errorf("seed %d, merges %t: %v\n%s%s", r.seed, cfg.SignIns, r.report.Err, lines(r.report.Differences), r.report.Trace)
+			}
+		}
+	}
+	t.Log("\n" + table(faults))
+	checkCovered(t, "fault", faults, []string{"finalized"})
+}
+
+// drawFinalized draws a case whose second revision raises the level. Every fourth one also edits, as when a stop
+// has passed both changes.
+func drawFinalized(seed uint64) *differentialCase {
+	source := generate.New(seed, 2).AcrossLevels()
+	c := &differentialCase{
+		revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64),
+		levels: map[uint64]level.Level{0: level.Base, 1: level.Base},
+		now:    winter + source.Int64N(24*60*60*1000), pace: drawPace(source),
+	}
+	audiences, corrected := source.Audiences(generate.Whole, c.now), source.Corrected(c.now)
+	traffic := source.Traffic(2)
+	traffic.SignIns = seed%3 == 0
+	_, defs := audiences.Grow(1 + source.IntN(4))
+	for revision := uint64(1); revision <= 2; revision++ {
+		c.change(source, revision, slices.Concat(defs, corrected))
+		for range 3 + source.IntN(15) {
+			m := traffic.Next(c.now)
+			c.add(source, audit.Message{Kind: m.Kind, Encoding: m.Encoding, Payload: m.Payload})
+			c.pass(source)
+		}
+		if seed%4 == 0 {
+			_, defs = audiences.Change()
+		}
+	}
+	c.now += 5 * 60 * 60 * 1000
+	c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
+	return c
+}
+
+// TestDifferentialFinalize compares the transitions of a change of level, and their causes, with the auditor.
+func TestDifferentialFinalize(t *testing.T) {
+	t.Parallel()
+	first, last := valueCases()
+	entries, failed := make(map[string]int), 0
+	var share unjudged
+	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
+		c := drawFinalized(seed)
+		diffs, verdict, err := c.compare(seed)
+		share.add(&verdict)
+		for i := range verdict.Transitions {
+			if x := &verdict.Transitions[i]; x.Kind == membership.Entered && c.applied[x.Position.Seq] == 2 {
+				entries[string(x.Cause)]++
+			}
+		}
+		if err != nil || len(diffs) > 0 {
+			failed++
+			t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
+		}
+		if len(diffs) > 0 && *caseFlag >= 0 {
+			t.Log(c)
+		}
+	}
+	t.Logf("%d cases; entries at the change: %v; %s", last-first, entries, &share)
+	if last-first > 100 {
+		checkCovered(t, "entry", entries, []string{"window", "rule_changed"})
+	}
+}

@@ -96,6 +96,10 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		term.print("%s", formatChange(s.Change))
 	}
 	printStuck(term, s)
+	printNodesAndPartitions(term, s)
+}
+
+func printNodesAndPartitions(term *terminal, s *node.ClusterStatus) {
 	term.print("")
 	width := nameWidth(s)
 	term.print("%-*s %-9s %10s %8s %10s %9s %10s %7s  %s", width, "NODE", "STATE", "UP", "PARTS", "SESSIONS", "EVENTS/S", "CHANGES/S", "REJOINS", "VERSION")

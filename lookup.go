@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -104,8 +105,8 @@ const lookupTimeout = 30 * time.Second
 // Members returns the entry transition of each current member of an audience, sorted by key. An audience that
 // does not exist has no members.
 //
-// Members reads the audience's membership records from the stream into memory, and fails after 30 s. For a
-// large audience, use [Client.MembersAfter] or [WithMembers].
+// Members reads the audience's membership records from the stream into memory, and fails after 30 s, plus
+// 30 s for each full GB of stored transitions. For a large audience, use [Client.MembersAfter] or [WithMembers].
 func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transition, error) {
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("members of %q: %w", audience, ErrAudience)
@@ -119,7 +120,7 @@ func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transitio
 }
 
 // Memberships returns the entry transition of each audience of which a user is currently a member, sorted by
-// audience. It is empty for an unknown user. Like [Client.Members], it reads the stream and fails after 30 s.
+// audience. It is empty for an unknown user. Like [Client.Members], it reads the stream, and has its timeout.
 func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -134,6 +135,29 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 	}
 	slices.SortFunc(memberships, func(a, b Transition) int { return cmp.Compare(a.Audience, b.Audience) })
 	return memberships, nil
+}
+
+// currentEntries returns the last transition of each membership record that matches the pattern, if it is an
+// entry.
+func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transition, error) {
+	deadline := time.Now().Add(lookupTimeout)
+	opening, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	r, err := backlog.Open(opening, c.nc, pattern)
+	if err != nil {
+		return nil, classify(err)
+	}
+	defer r.Close()
+	gigabytes := int64(r.Stream().State.Bytes / 1e9) // a load may have to pass over all of them
+	ctx, cancel = context.WithDeadline(ctx, deadline.Add(time.Duration(gigabytes)*lookupTimeout))
+	defer cancel()
+	entries := []Transition{}
+	err = r.Load(ctx, backlog.KeepAll, func(m *backlog.Message) error {
+		t, err := c.decodeStored(r, m)
+		entries = append(entries, t)
+		return err
+	})
+	return entries, classify(err)
 }
 
 // Explain shows why a user currently is, or is not, a member of an audience. It retries and fails like

@@ -126,15 +126,18 @@ func TestMemberViewNoticesReplacedStream(t *testing.T) {
 	}
 }
 
-func TestLoadEndsWhenLastPendingEntryIsErased(t *testing.T) {
+func TestMemberSetDecodesKeysFromSubjects(t *testing.T) {
 	t.Parallel()
+	const key = "Ann Lée.*@example.com"
 	s := newRecordSite(t)
-	ann := s.enter("ann")
-	r, err := s.client.openRecordReader(t.Context(), subject.Transitions("vip")) // it pulls at the first read
+	token, err := subject.Encode(key)
 	testutil.Must(t, err)
-	defer r.messages.stop()
-	testutil.Must(t, s.stream.DeleteMsg(t.Context(), ann))
-	for got, err := range r.initial(t.Context()) {
-		t.Fatalf("got %+v, %v; want nothing", got, err)
+	_, err = s.client.js.Publish(t.Context(), subject.Transition("vip", token), []byte(`{"type":"entered"}`))
+	testutil.Must(t, err)
+	set, err := s.client.MemberSet(t.Context(), "vip")
+	testutil.Must(t, err)
+	defer set.Stop()
+	if !set.Has(key) {
+		t.Errorf("got %v and the error %v, want %q", set.view.Load().members.entries, set.Err(), key)
 	}
 }

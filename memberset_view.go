@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/wire/notice"
 )
@@ -31,8 +33,9 @@ type memberView struct {
 
 	statuses  chan nats.Status // changes of the connection since before the load
 	notices   *nats.Subscription
-	reader    *recordReader
-	ended     chan error // has room for the error that ends follow
+	reader    *backlog.Reader
+	cancel    context.CancelFunc // ends following; nil before it begins
+	ended     chan error         // has room for the error that ends following
 	following sync.WaitGroup
 }
 
@@ -43,7 +46,8 @@ func (c *Client) loadView(ctx context.Context, audience AudienceKey) (*memberVie
 		v.stop()
 		return nil, err
 	}
-	v.following.Go(func() { v.ended <- v.follow(context.WithoutCancel(ctx)) })
+	ctx, v.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	v.following.Go(func() { v.ended <- classify(v.reader.Follow(ctx, v.apply)) })
 	return v, nil
 }
 
@@ -52,16 +56,11 @@ func (v *memberView) load(ctx context.Context, audience AudienceKey) error {
 	if err != nil {
 		return err
 	}
-	v.reader, err = v.client.openRecordReader(ctx, subject.Transitions(string(audience)))
+	v.reader, err = backlog.Open(ctx, v.client.nc, subject.Transitions(string(audience)))
 	if err != nil {
-		return err
+		return classify(err)
 	}
-	for t, err := range v.reader.initial(ctx) {
-		if err := v.apply(t, err); err != nil {
-			return err
-		}
-	}
-	return nil
+	return classify(v.reader.Load(ctx, backlog.KeepKeys, v.apply))
 }
 
 // subscribe subscribes to the notices of erasures.
@@ -88,26 +87,27 @@ func (v *memberView) subscribe(ctx context.Context) (err error) {
 	return nil
 }
 
-// follow applies transitions until the reader fails or is stopped.
-func (v *memberView) follow(ctx context.Context) error {
-	for {
-		if err := v.apply(v.reader.next(ctx)); err != nil {
-			return err
-		}
-	}
-}
-
-// apply takes the reader's latest result, and returns its error unless reading can continue.
-func (v *memberView) apply(t Transition, err error) error {
-	switch {
-	case errors.Is(err, ErrUnreadable):
+// apply takes the reader's next message. An unreadable one is a fault, but does not end the reading.
+func (v *memberView) apply(m *backlog.Message) error {
+	if t, err := v.decode(m); err != nil {
 		v.fault.CompareAndSwap(nil, new(err))
-	case err != nil:
-		return err
-	default:
-		v.members.apply(v.reader.readSeq, t.Key, t.Type)
+	} else {
+		v.members.apply(m.Seq, t.Key, t.Type)
 	}
 	return nil
+}
+
+// decode returns at least the type and the key of a transition.
+func (v *memberView) decode(m *backlog.Message) (Transition, error) {
+	if !m.Bare {
+		return v.client.decode(m.Subject, m.Data, m.Header)
+	}
+	_, token, _ := subject.ParseTransition(m.Subject) // otherwise the token is invalid
+	key, err := subject.Decode(token)
+	if err != nil {
+		return Transition{}, fmt.Errorf("%s: %w: %w", m.Subject, ErrUnreadable, err)
+	}
+	return Transition{Type: Entered, Key: UserKey(strings.Clone(key))}, nil // the clone frees the subject
 }
 
 // awaitReload returns the reason why the view may have missed something, or nil when it is old or ctx ends.
@@ -141,7 +141,7 @@ func (v *memberView) check(ctx context.Context) error {
 	if err != nil {
 		return classify(err)
 	}
-	if !stream.CachedInfo().Created.Equal(v.reader.created) {
+	if !stream.CachedInfo().Created.Equal(v.reader.Stream().Created) {
 		return errors.New("the stream of transitions was replaced")
 	}
 	return nil
@@ -157,8 +157,11 @@ func (v *memberView) stop() {
 	if v.notices != nil {
 		_ = v.notices.Unsubscribe() // fails only if the connection is closed
 	}
-	if v.reader != nil {
-		v.reader.messages.stop()
+	if v.cancel != nil {
+		v.cancel()
 	}
 	v.following.Wait()
+	if v.reader != nil {
+		v.reader.Close()
+	}
 }

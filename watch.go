@@ -3,23 +3,17 @@ package usher
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/broker/leader"
-	"github.com/usher-audiences/usher/internal/broker/natslink"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 )
 
 // AllAudiences selects every audience in [Client.Watch], [Client.Consume] and the methods that manage
@@ -33,6 +27,9 @@ const (
 	watchPendingBytesMax = 512 << 20
 )
 
+// watchAheadMax bounds the messages that a watcher of the stream has ready for [Watcher.Next].
+const watchAheadMax = 64
+
 // WatchOption configures [Client.Watch].
 type WatchOption func(*watchConfig)
 
@@ -40,7 +37,7 @@ type watchConfig struct{ members bool }
 
 // WithMembers makes a watcher deliver the current members first, as entries with [Transition.Current] set,
 // and then every later transition that is still stored, also across reconnections. The watcher then reads the
-// stream, which adds a little latency.
+// stream, which adds a little latency. The first member arrives once it has read the audience's stored transitions.
 func WithMembers() WatchOption {
 	return func(c *watchConfig) { c.members = true }
 }
@@ -164,194 +161,64 @@ func validAudience(a AudienceKey) bool {
 
 func audienceOrAll(a AudienceKey) AudienceKey { return cmp.Or(a, "all audiences") }
 
-// recordKey identifies a membership record: the ordered transitions of one user and audience.
-type recordKey struct {
-	audience AudienceKey
-	key      UserKey
-}
-
-// currentEntries returns the last transition of each membership record that matches the pattern, if it is an
-// entry.
-func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transition, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	r, err := c.openRecordReader(ctx, pattern)
-	if err != nil {
-		return nil, err
-	}
-	defer r.messages.stop()
-	open := map[recordKey]Transition{}
-	for t, err := range r.initial(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		at := recordKey{t.Audience, t.Key}
-		if t.Type == Entered {
-			open[at] = t
-		} else {
-			delete(open, at)
-		}
-	}
-	return slices.AppendSeq([]Transition{}, maps.Values(open)), nil
-}
-
-// recordReader reads the last transition of each membership record, and then all later transitions.
-type recordReader struct {
-	client   *Client
-	pattern  string
-	messages *messageReader
-	created  time.Time // of the stream
-	// startSeq is the stream's last sequence when reading began. Messages up to it form the initial state.
-	startSeq uint64
-	// pending is the consumer's pending count as of the latest message. At 0 the reader has caught up.
-	pending uint64
-	// readSeq is the stream sequence of the latest message read.
-	readSeq uint64
-}
-
-func (c *Client) openRecordReader(ctx context.Context, pattern string) (*recordReader, error) {
-	stream, err := c.js.Stream(withDefaultTimeout(ctx), subject.StreamTransitions)
-	if err != nil {
-		return nil, classify(err)
-	}
-	config := jetstream.OrderedConsumerConfig{
-		NamePrefix:        rand.Text(), // so that a resend creates no second consumer
-		FilterSubjects:    []string{pattern},
-		DeliverPolicy:     jetstream.DeliverLastPerSubjectPolicy,
-		InactiveThreshold: time.Minute,
-	}
-	consumer, err := natslink.Resend(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
-		return stream.OrderedConsumer(withDefaultTimeout(ctx), config)
-	})
-	if err != nil {
-		return nil, classify(err)
-	}
-	messages, err := consumer.Messages()
-	if err != nil {
-		return nil, classify(err)
-	}
-	release := func() {
-		messages.Stop() // also ends the pending call, after the library's current attempt
-		if info := consumer.CachedInfo(); info != nil {
-			_ = stream.DeleteConsumer(withDefaultTimeout(context.WithoutCancel(ctx)), info.Name) // on failure it expires
-		}
-	}
-	return &recordReader{
-		client:   c,
-		pattern:  pattern,
-		messages: newMessageReader(messages, release),
-		created:  stream.CachedInfo().Created,
-		startSeq: stream.CachedInfo().State.LastSeq,
-		pending:  consumer.CachedInfo().NumPending,
-		readSeq:  consumer.CachedInfo().Delivered.Stream,
-	}, nil
-}
-
-// more reports whether any of the initial state is still unread. A consumer on a lagging replica may wrongly
-// report nothing pending, so more confirms that with the stream's leader.
-func (r *recordReader) more(ctx context.Context) (bool, error) {
-	if r.pending > 0 || r.readSeq >= r.startSeq {
-		return r.pending > 0, nil
-	}
-	m, err := r.firstUnread(ctx)
-	return m != nil && m.Seq <= r.startSeq, err
-}
-
-// firstUnread asks the stream's leader for the next message. It returns nil if there is none.
-func (r *recordReader) firstUnread(ctx context.Context) (*leader.Message, error) {
-	query := leader.Query{Seq: r.readSeq + 1, Next: r.pattern}
-	m, err := leader.Get(withDefaultTimeout(ctx), r.client.nc, subject.StreamTransitions, query)
-	return m, classify(err)
-}
-
-// silenceMax is how long a reader waits for a pending message before it asks whether that still exists.
-const silenceMax = time.Second
-
-// initial yields transitions until the reader has caught up. Only after [ErrUnreadable] may the caller continue.
-func (r *recordReader) initial(ctx context.Context) iter.Seq2[Transition, error] {
-	return func(yield func(Transition, error) bool) {
-		for {
-			more, err := r.more(ctx)
-			var t Transition
-			if more {
-				t, more, err = r.nextPending(ctx)
-			}
-			caughtUp := !more && err == nil
-			if caughtUp || !yield(t, err) {
-				return
-			}
-		}
-	}
-}
-
-// nextPending is next for a message that the consumer has announced. If the last ones are erased, none arrives
-// with a pending count of 0, and found is false.
-func (r *recordReader) nextPending(ctx context.Context) (t Transition, found bool, err error) {
-	for {
-		wait, cancel := context.WithTimeout(ctx, silenceMax)
-		t, err = r.next(wait)
-		cancel()
-		if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
-			return t, err == nil, err
-		}
-		wait, cancel = context.WithTimeout(ctx, silenceMax)
-		m, err := r.firstUnread(wait)
-		cancel()
-		if err == nil && m == nil { // an error may be an election, which the consumer survives
-			return Transition{}, false, nil
-		}
-	}
-}
-
-// next returns the next message, decoded.
-func (r *recordReader) next(ctx context.Context) (Transition, error) {
-	m, err := r.messages.next(ctx)
-	switch {
-	case errors.Is(err, jetstream.ErrMsgIteratorClosed):
-		return Transition{}, fmt.Errorf("%w: %w", ErrClosed, err)
-	case err != nil:
-		return Transition{}, classify(err)
-	}
-	meta, err := m.Metadata()
-	if err != nil {
-		return Transition{}, err
-	}
-	r.pending, r.readSeq = meta.NumPending, meta.Sequence.Stream
-	t, err := r.client.decode(m.Subject(), m.Data(), m.Headers())
-	if err != nil {
-		return Transition{}, err
-	}
-	t.Current = meta.Sequence.Stream <= r.startSeq
-	return t, nil
-}
-
 // watchStream returns a watcher that delivers the current members, and then every transition.
 func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watcher, error) {
-	r, err := c.openRecordReader(ctx, transitionsFilter(audience))
+	r, err := backlog.Open(ctx, c.nc, transitionsFilter(audience))
 	if err != nil {
-		return nil, err
+		return nil, classify(err)
 	}
-	// Until the reader has caught up, remember the members delivered. A recreated consumer also delivers
-	// older messages, and an exit of one of these members must not be skipped.
-	delivered := map[recordKey]struct{}{}
+	// The reader has its own goroutine, so that a cancelled call of Next interrupts no load.
+	reading, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	messages := make(chan *backlog.Message, watchAheadMax)
+	var running sync.WaitGroup
+	var failure error // set before messages is closed
+	running.Go(func() {
+		defer close(messages)
+		defer r.Close()
+		failure = relay(reading, r, messages)
+	})
 	next := func(ctx context.Context) (Transition, error) {
-		for {
-			t, err := r.next(ctx)
-			if err != nil {
-				return Transition{}, err
+		select {
+		case <-ctx.Done():
+			return Transition{}, ctx.Err()
+		case m, open := <-messages:
+			if reading.Err() != nil {
+				return Transition{}, ErrClosed
 			}
-			if !t.Current {
-				delivered = nil // caught up: no later transition is Current
-				return t, nil
+			if !open {
+				return Transition{}, classify(failure)
 			}
-			at := recordKey{t.Audience, t.Key}
-			if _, known := delivered[at]; t.Type == Entered || known {
-				delivered[at] = struct{}{}
-				return t, nil
-			}
+			return c.decodeStored(r, m)
 		}
 	}
-	return &Watcher{next: next, stop: r.messages.stop}, nil
+	stop := func() {
+		cancel()
+		running.Wait()
+	}
+	return &Watcher{next: next, stop: stop}, nil
+}
+
+// relay sends the members' entries, and then every transition, until the reader fails.
+func relay(ctx context.Context, r *backlog.Reader, messages chan<- *backlog.Message) error {
+	send := func(m *backlog.Message) error {
+		select {
+		case messages <- m:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if err := r.Load(ctx, backlog.KeepFew, send); err != nil {
+		return err
+	}
+	return r.Follow(ctx, send)
+}
+
+// decodeStored decodes a reader's message, and marks a loaded one as current.
+func (c *Client) decodeStored(r *backlog.Reader, m *backlog.Message) (Transition, error) {
+	t, err := c.decode(m.Subject, m.Data, m.Header)
+	t.Current = err == nil && m.Seq <= r.Stream().State.LastSeq
+	return t, err
 }
 
 // withDefaultTimeout applies attemptTimeout to a context without a deadline. It is for short calls: the timer
@@ -363,53 +230,4 @@ func withDefaultTimeout(ctx context.Context) context.Context {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	context.AfterFunc(ctx, cancel)
 	return ctx
-}
-
-// messageReader makes an ordered consumer cancellable. While the client library recreates
-// the consumer, which it retries indefinitely, its Next ignores the context and its Stop blocks.
-type messageReader struct {
-	messages jetstream.MessagesContext
-	results  chan messageResult // has room for the result of the pending call
-	pending  bool               // a call of Next is running, or its result is unread
-	stopped  chan struct{}
-	stop     func() // safe to call repeatedly and from any goroutine
-}
-
-type messageResult struct {
-	msg jetstream.Msg
-	err error
-}
-
-func newMessageReader(messages jetstream.MessagesContext, release func()) *messageReader {
-	r := &messageReader{messages: messages, results: make(chan messageResult, 1), stopped: make(chan struct{})}
-	r.stop = sync.OnceFunc(func() {
-		close(r.stopped)
-		go release()
-	})
-	return r
-}
-
-// next waits for a message. One that arrives after ctx has ended is kept for the next call.
-func (r *messageReader) next(ctx context.Context) (jetstream.Msg, error) {
-	select {
-	case <-r.stopped:
-		return nil, jetstream.ErrMsgIteratorClosed
-	default:
-	}
-	if !r.pending {
-		r.pending = true
-		go func() {
-			msg, err := r.messages.Next()
-			r.results <- messageResult{msg, err}
-		}()
-	}
-	select {
-	case result := <-r.results:
-		r.pending = false
-		return result.msg, result.err
-	case <-r.stopped:
-		return nil, jetstream.ErrMsgIteratorClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }

@@ -73,7 +73,7 @@ func TestWatchEndsWhileRecreatingConsumer(t *testing.T) {
 		t.Fatalf("got %+v, %v, want the entry of ann", got, err)
 	}
 
-	attempts, err := nc.SubscribeSync("$JS.API.CONSUMER.CREATE.>")
+	attempts, err := nc.SubscribeSync("$JS.API.STREAM.INFO.>") // each begins with that
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
@@ -187,6 +189,7 @@ func TestEveryReaderGetsEveryMember(t *testing.T) {
 	testutil.Must(t, err)
 	defer set.Stop()
 	awaitProgress(s, lists)
+	stopLoads := s.keepLoading(connectAs(t, url, "subscriber"), sorted(early, late, returned))
 	s.setPlan("paid", leaving...)
 	s.setPlan("free", newcomers...)
 
@@ -203,8 +206,11 @@ func TestEveryReaderGetsEveryMember(t *testing.T) {
 
 	want := sorted(early, late, returned, newcomers)
 	s.awaitMembers(want)
+	stopLoads()
 	s.awaitDrained()
-	for _, reader := range []string{"mirror", "group", "Consume"} {
+	testutil.Eventually(t, func() error { return compareSets(lists["Watch"].keys(), want) })
+	testutil.Must(t, checkOrder(lists["Watch"].transitions()))
+	for reader := range lists {
 		if err := compareSets(lists[reader].keys(), want); err != nil {
 			t.Errorf("%s: %v", reader, err)
 		}
@@ -212,9 +218,55 @@ func TestEveryReaderGetsEveryMember(t *testing.T) {
 			t.Errorf("%s: got %d transitions of past memberships, such as %s %s", reader, len(old), old[0].Key, old[0].Type)
 		}
 	}
-	testutil.Eventually(t, func() error { return compareSets(lists["Watch"].keys(), want) })
 	testutil.Eventually(t, func() error { return compareMemberSet(set, want) })
 	testutil.Eventually(t, func() error { return s.comparePages(want) })
+}
+
+// keepLoading repeats loads until the returned function is called. One may fail during a fault, but a result must be
+// right about the users that do not change.
+func (s *site) keepLoading(client *usher.Client, stable []string) (stop func()) {
+	var loads atomic.Int64
+	stopLoads := sync.OnceFunc(retry.Every(2*time.Second, func(time.Time) {
+		ctx, cancel := context.WithTimeout(s.Context(), 10*time.Second)
+		defer cancel()
+		own, err := client.Memberships(ctx, usher.UserKey(stable[0]))
+		if err == nil && len(own) != 1 {
+			s.Errorf("Memberships: got %d, want 1", len(own))
+		}
+		entries, err := client.Members(ctx, "cart")
+		if err != nil {
+			return
+		}
+		var got []string
+		for _, entry := range entries {
+			if key := string(entry.Key); !strings.HasPrefix(key, "leaving") && !strings.HasPrefix(key, "new") {
+				got = append(got, key)
+			}
+		}
+		if err := compareSets(got, stable); err != nil {
+			s.Errorf("Members: %v", err)
+		}
+		loads.Add(1)
+	}))
+	s.Cleanup(stopLoads)
+	return func() {
+		s.until("a load succeeds", func() bool { return loads.Load() > 0 })
+		stopLoads()
+	}
+}
+
+// checkOrder checks that the members come first, and then each user's transitions once, in order and without a gap.
+func checkOrder(transitions []usher.Transition) error {
+	last := make(map[usher.UserKey]uint64)
+	for i, t := range transitions {
+		isMember := t.Current && last[t.Key] == 0 && (i == 0 || transitions[i-1].Current)
+		isChange := !t.Current && t.N == last[t.Key]+1
+		if !isMember && !isChange {
+			return fmt.Errorf("got transition %d of %s after %d, current: %t", t.N, t.Key, last[t.Key], t.Current)
+		}
+		last[t.Key] = t.N
+	}
+	return nil
 }
 
 // isNews is false for the transitions of memberships that had ended before the readers started.

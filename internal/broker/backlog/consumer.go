@@ -23,7 +23,8 @@ const (
 	silenceMax = 10 * heartbeat
 	// checkInterval is how often a waiting consumer looks at its connection.
 	checkInterval = 100 * time.Millisecond
-	// abandonedAfter is how long the server keeps an unused consumer.
+	// abandonedAfter is how long the server keeps an unused consumer. It gets that again for each GB of the
+	// stream, because it may have to wait for its scout, and is costly to replace.
 	abandonedAfter = time.Minute
 )
 
@@ -54,7 +55,7 @@ func newConsumer(ctx context.Context, js jetstream.JetStream, stream *jetstream.
 		DeliverPolicy:     jetstream.DeliverByStartSequencePolicy,
 		OptStartSeq:       start,
 		AckPolicy:         jetstream.AckNonePolicy,
-		InactiveThreshold: abandonedAfter,
+		InactiveThreshold: abandonedAfter * time.Duration(1+stream.State.Bytes/1e9),
 		Replicas:          1,
 		MemoryStorage:     true,
 	}

@@ -2,30 +2,15 @@ package backlog
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"hash/maphash"
 	"maps"
 	"slices"
-	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
-const (
-	// listedMax bounds the records that a load has the server list. It stores nothing meanwhile.
-	listedMax = 50_000
-	// readsPerFile is how many single reads are still cheaper than indexing a file.
-	readsPerFile = 50
-	// scatteredShare is the part of all files, as a divisor, that many single reads may use. They come in no order, so
-	// those files must stay in the server's cache together.
-	scatteredShare = 16
-	// keptBytesMax bounds the entries that [KeepFew] holds.
-	keptBytesMax = 64 << 20
-)
+// keptBytesMax bounds the entries that [KeepFew] holds.
+const keptBytesMax = 64 << 20
 
 // Keep says what a load holds in memory. It has to read a record's whole history to know that an entry is current.
 type Keep int
@@ -42,89 +27,41 @@ const (
 // Load passes on each record's last message, unless that is an exit, in the order of the stream. It ends at the first
 // error of each.
 func (r *Reader) Load(ctx context.Context, keep Keep, each func(*Message) error) error {
-	entries, found, err := r.readFew(ctx)
+	set := newEntrySet(keep)
+	complete, err := r.readRecords(ctx, set)
+	if err == nil && !complete {
+		set = newEntrySet(keep)
+		err = r.readHistory(ctx, set)
+	}
 	if err != nil {
 		return err
 	}
-	if !found {
-		return r.loadHistory(ctx, newEntrySet(keep), each)
-	}
-	r.seek(r.layout.last)
-	for _, m := range entries {
-		if err := each(m); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.deliver(ctx, set, each)
 }
 
-// readFew reads the records one by one, if that spares the server most of its files. Otherwise found is false.
-func (r *Reader) readFew(ctx context.Context) (entries []*Message, found bool, err error) {
-	if r.layout.isShort(0) || r.consumer.pending > listedMax || !r.store.permitted(ctx) {
-		return nil, false, nil
-	}
-	var listed *jetstream.StreamInfo
-	err = r.persist(ctx, func() (err error) {
-		listed, err = r.store.info(ctx, jetstream.WithSubjectFilter(r.filter))
-		return err
-	})
-	files := int(r.layout.filesFrom(0))
-	if err != nil || len(listed.State.Subjects) > files*readsPerFile {
-		return nil, false, err
-	}
-	used := map[uint64]bool{}
-	for record := range listed.State.Subjects {
-		m, err := r.readLast(ctx, record)
-		if err != nil {
-			return nil, false, err
-		}
-		if m == nil {
-			continue
-		}
-		used[m.Seq/r.layout.perFile] = true
-		if len(listed.State.Subjects) > files && len(used) > files/scatteredShare {
-			return nil, false, nil
-		}
-		if !isExit(m.Data) {
-			entries = append(entries, &Message{Seq: m.Seq, Subject: m.Subject, Header: m.Header(), Data: m.Data})
-		}
-	}
-	slices.SortFunc(entries, func(a, b *Message) int { return cmp.Compare(a.Seq, b.Seq) })
-	return entries, true, nil
-}
-
-// readLast returns the message that was a record's last at [Open], or nil. If Ann has exited since, that is her entry,
-// and [Reader.Follow] passes on the exit.
-func (r *Reader) readLast(ctx context.Context, record string) (m *leader.Message, err error) {
-	for q := (leader.Query{Last: record}); q != (leader.Query{}); q = (leader.Query{Seq: m.Predecessor()}) {
-		err = r.persist(ctx, func() (err error) {
-			began := time.Now()
-			if m, err = r.store.get(ctx, q); err != nil {
-				return err
-			}
-			return pauseAfter(ctx, began)
-		})
-		if err != nil || m == nil || m.Seq <= r.layout.last {
-			return m, err
-		}
-	}
-	return nil, nil
-}
-
-// loadHistory finds the entries by reading all matching messages in the order of the files.
-func (r *Reader) loadHistory(ctx context.Context, set *entrySet, each func(*Message) error) error {
+// readHistory adds all matching messages, in the order of the files.
+func (r *Reader) readHistory(ctx context.Context, set *entrySet) error {
 	if err := r.preferLeader(ctx); err != nil {
 		return err
 	}
-	announced := r.consumer.pending
-	if err := r.scan(ctx, set.add); err != nil {
-		return err
-	}
-	seqs := set.finish()
+	announced, read := r.consumer.pending, uint64(0)
+	err := r.scan(ctx, func(m *Message) error {
+		read++
+		set.add(m)
+		return nil
+	})
 	// Ben entered and exited long ago. If his record expires or is erased after the scan has read the entry, it never
 	// sees the exit. A record is deleted oldest first, so a second scan no longer finds the entry either.
-	if set.kept == nil || (set.added != announced && r.mayHaveDeleted(ctx)) {
+	if err == nil && read != announced && r.mayHaveDeleted(ctx) {
 		set.kept = nil
+	}
+	return err
+}
+
+// deliver passes on the entries of a complete set.
+func (r *Reader) deliver(ctx context.Context, set *entrySet, each func(*Message) error) error {
+	seqs := set.finish()
+	if set.kept == nil {
 		return r.reread(ctx, seqs, each)
 	}
 	for _, seq := range seqs {
@@ -160,9 +97,8 @@ type entrySet struct {
 	keep      Keep
 	seeds     [2]maphash.Seed
 	seqs      map[[2]uint64]uint64 // by a hash of the subject, which is long enough to rule out collisions
-	kept      map[uint64]*Message  // by sequence; nil once they have exceeded the bound of KeepFew
+	kept      map[uint64]*Message  // by sequence; nil if they have to be read again
 	keptBytes int
-	added     uint64
 }
 
 func newEntrySet(keep Keep) *entrySet {
@@ -170,8 +106,7 @@ func newEntrySet(keep Keep) *entrySet {
 	return &entrySet{keep: keep, seeds: seeds, seqs: map[[2]uint64]uint64{}, kept: map[uint64]*Message{}}
 }
 
-func (s *entrySet) add(m *Message) error {
-	s.added++
+func (s *entrySet) add(m *Message) {
 	record := [2]uint64{maphash.String(s.seeds[0], m.Subject), maphash.String(s.seeds[1], m.Subject)}
 	if replaced := s.kept[s.seqs[record]]; replaced != nil {
 		s.keptBytes -= len(replaced.Data)
@@ -179,7 +114,7 @@ func (s *entrySet) add(m *Message) error {
 	}
 	if isExit(m.Data) {
 		delete(s.seqs, record)
-		return nil
+		return
 	}
 	s.seqs[record] = m.Seq
 	if s.keep == KeepKeys && bytes.HasPrefix(m.Data, []byte(entryPrefix)) {
@@ -192,7 +127,6 @@ func (s *entrySet) add(m *Message) error {
 	if s.kept != nil {
 		s.kept[m.Seq] = m
 	}
-	return nil
 }
 
 // finish returns the sorted sequences, and frees their index.

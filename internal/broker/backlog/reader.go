@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -122,13 +123,16 @@ func (r *Reader) scan(ctx context.Context, each func(*Message) error) error {
 			}
 			return err
 		})
-		if m != nil && m.Seq > r.layout.last {
-			r.ahead = m
-		} else if m != nil {
-			err = each(m)
-		}
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
+		case m == nil:
+		case m.Seq > r.layout.last:
+			r.ahead = m
+		default:
+			if err := each(m); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -211,14 +215,17 @@ func (r *Reader) preferLeader(ctx context.Context) error {
 
 // persist retries an attempt until it succeeds. Each failure drops the consumer, which may have lost messages.
 func (r *Reader) persist(ctx context.Context, attempt func() error) error {
-	for n := 0; attempt() != nil; n++ {
+	for n := 0; ; n++ {
+		err := attempt()
+		if err == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
 		r.Close()
 		if r.store.js.Conn().IsClosed() {
 			return nats.ErrConnectionClosed
 		}
 		if retry.Sleep(ctx, retry.Backoff(n, retryWaitMin, retryWaitMax)) != nil {
-			return ctx.Err()
+			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}
-	return nil
 }

@@ -111,10 +111,9 @@ func TestChangesDuringALoadFollowIt(t *testing.T) {
 		files, others int
 		oneByOne      bool
 	}{
-		"a short stream":    {},
-		"few records":       {files: 6, oneByOne: true},
-		"scattered records": {files: 3, others: 20},
-		"many records":      {files: 3, others: 2 * PullMax},
+		"a short stream": {},
+		"few records":    {files: 3, others: 100, oneByOne: true},
+		"many records":   {files: 3, others: 2 * PullMax},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,6 +135,19 @@ func TestChangesDuringALoadFollowIt(t *testing.T) {
 			}
 			s.wantFollow(r, changes...)
 		})
+	}
+}
+
+func TestManyScatteredRecordsAreReadInOrder(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	members := s.enterMany(2 * PullMax)
+	r := s.open(vip)
+	r.layout.perFile = 10
+	first := r.consumer
+	s.wantLoad(r, members...)
+	if got := int(first.delivered); got != len(members) {
+		t.Errorf("the consumer delivered %d messages, want %d", got, len(members))
 	}
 }
 
@@ -178,7 +190,8 @@ func TestSecondScanContinuesAfterFaults(t *testing.T) {
 	set := newEntrySet(KeepFew)
 	set.keptBytes = keptBytesMax
 	var got []uint64
-	testutil.Must(t, r.loadHistory(s.ctx, set, func(m *Message) error {
+	testutil.Must(t, r.readHistory(s.ctx, set))
+	testutil.Must(t, r.deliver(s.ctx, set, func(m *Message) error {
 		got = append(got, m.Seq)
 		switch len(got) {
 		case 10:
@@ -204,6 +217,7 @@ func TestReaderWithoutServerFilterSkipsShadows(t *testing.T) {
 	r := s.open(subject.TransitionsAll)
 	r.serverFilter = ""
 	r.seek(0)
+	testutil.Must(t, r.connect(s.ctx))
 	s.wantLoad(r, ann)
 }
 

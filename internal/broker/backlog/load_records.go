@@ -1,0 +1,106 @@
+package backlog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/broker/leader"
+)
+
+// The server knows the file of each record's last message. So a load of few records lists them, and reads only those
+// messages: 120 members need at most 120 files, however long the stream or their history is.
+
+const (
+	// listedMax bounds the records that a load has the server list. It stores nothing meanwhile.
+	listedMax = 50_000
+	// messagesPerRead is how many messages a consumer delivers for the cost of one single read.
+	messagesPerRead = 4
+	// readsPerFile is how many single reads are still cheaper than indexing a file.
+	readsPerFile = 50
+	// cachedFilesMax bounds the files that many single reads use. They come in no order, so those files must stay in
+	// the server's cache together.
+	cachedFilesMax = 64
+	// readsMax bounds the single reads in flight.
+	readsMax = 64
+)
+
+// readRecords adds the last message of each record. It gives up if a scan of their history turns out to be cheaper.
+func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool, err error) {
+	history, files := r.consumer.pending, r.layout.filesFrom(0)
+	onePull := history <= PullMax && r.layout.isShort(0)
+	if onePull || min(history, r.opened.State.NumSubjects) > listedMax || !r.store.permitted(ctx) {
+		return false, nil
+	}
+	records, err := r.listRecords(ctx)
+	count := uint64(len(records))
+	if err != nil || count > history/messagesPerRead+files*readsPerFile {
+		return false, err
+	}
+	used := map[uint64]bool{} // by file
+	for window := 1; len(records) > 0; {
+		if count > files && len(used) > cachedFilesMax {
+			return false, nil
+		}
+		batch := records[:min(window, len(records))]
+		records = records[len(batch):]
+		began, usedBefore := time.Now(), len(used)
+		messages, err := r.readBatch(ctx, batch)
+		if err != nil {
+			return false, err
+		}
+		for _, m := range messages {
+			used[m.Seq/r.layout.perFile] = true
+			set.add(&Message{Seq: m.Seq, Subject: m.Subject, Header: m.Header(), Data: m.Data})
+		}
+		// Reads go together only while they stay within the files that the server has cached.
+		window = min(2*window, readsMax)
+		if len(used) > usedBefore {
+			window = 1
+			if err := pauseAfter(ctx, began); err != nil {
+				return false, err
+			}
+		}
+	}
+	r.seek(r.layout.last)
+	return true, nil
+}
+
+func (r *Reader) listRecords(ctx context.Context) (records []string, err error) {
+	err = r.persist(ctx, func() error {
+		info, err := r.store.info(ctx, jetstream.WithSubjectFilter(r.filter))
+		if err == nil {
+			records = slices.Collect(maps.Keys(info.State.Subjects))
+		}
+		return err
+	})
+	return records, err
+}
+
+// readBatch calls readLast for several records at once, and omits those without a result.
+func (r *Reader) readBatch(ctx context.Context, records []string) (messages []*leader.Message, err error) {
+	err = r.persist(ctx, func() (err error) {
+		messages, err = parallel.Map(len(records), readsMax, func(i int) (*leader.Message, error) {
+			return r.readLast(ctx, records[i])
+		})
+		return err
+	})
+	return slices.DeleteFunc(messages, func(m *leader.Message) bool { return m == nil }), err
+}
+
+// readLast returns the message that was a record's last at [Open], or nil. If Ann has exited since, that is her entry,
+// and [Reader.Follow] passes on the exit.
+func (r *Reader) readLast(ctx context.Context, record string) (*leader.Message, error) {
+	m, err := r.store.get(ctx, leader.Query{Last: record})
+	for m != nil && m.Seq > r.layout.last {
+		if m.Predecessor() == 0 {
+			return nil, nil
+		}
+		m, err = r.store.get(ctx, leader.Query{Seq: m.Predecessor()})
+	}
+	return m, err
+}

@@ -129,7 +129,11 @@ func (n *Node) SignedInAs(ctx context.Context, audience membership.AudienceKey, 
 // recordedEntry returns the time of a member's stored entry, or 0. An entry into a shadow does not count.
 func (m *inspectUser) recordedEntry(audience membership.AudienceKey) int64 {
 	for _, r := range m.Registers {
-		if r.Audience == audience && !r.Shadow && r.Kind == membership.Entered {
+		if r.Audience != audience || r.Shadow {
+			continue
+		}
+		reenters := m.busy && r.Cause == membership.CauseChanged // see [partition.Move]
+		if r.Kind == membership.Entered || reenters {
 			return r.Position.At
 		}
 	}

@@ -263,3 +263,51 @@ func TestLoadMemberExpeditesDeferredTransition(t *testing.T) {
 		}
 	})
 }
+
+func TestMemberStaysWhileACarriedValueChanges(t *testing.T) {
+	t.Parallel()
+	for name, scanned := range map[string]bool{"from the index": true, "before the scan": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testChangeOfCarriedValue(t, scanned) })
+		})
+	}
+}
+
+func testChangeOfCarriedValue(t *testing.T, scanned bool) {
+	b := newTestBus(t, 1, "{audience: lamps, when: {trait: lamp, exists: true}, carry: {lit: {trait: lamp, on_change: true}}}")
+	n := begin(t, config(b, 1))
+	b.setTrait(t, "ann", true)
+	synctest.Wait()
+	drain(t, n)
+
+	acks := make(chan func(), 1)
+	b.latePublish = func(ack func()) { acks <- ack }
+	slow := &slowScanBus{testBus: b, scan: make(chan struct{})}
+	n, err := Start(t.Context(), config(slow, 1))
+	testutil.Must(t, err)
+	defer drain(t, n)
+	if scanned {
+		close(slow.scan)
+	} else {
+		defer close(slow.scan)
+	}
+	pass(time.Second)
+
+	b.setTrait(t, "ann", false)
+	exit := <-acks
+	wantMember := func(when string) {
+		t.Helper()
+		if since, err := n.LoadMember(t.Context(), "lamps", "ann"); err != nil || since == 0 {
+			t.Errorf("%s: got an entry at %d, %v, want a member", when, since, err)
+		}
+	}
+	wantMember("while the exit is in flight")
+	time.AfterFunc(time.Millisecond, exit)
+	wantMember("when the exit is acknowledged")
+	entry := <-acks
+	if got, want := n.Attendance()["lamps"], (AudienceCounts{Members: 1, Exited: 1}); got != want {
+		t.Errorf("before the entry: got %+v, want %+v", got, want)
+	}
+	entry()
+	wantMember("after the entry")
+}

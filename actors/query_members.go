@@ -51,7 +51,7 @@ type memberIndex struct {
 // sentTransition is a transition that subscribers may have, although its owner has no acknowledgement.
 type sentTransition struct {
 	position   membership.Position
-	since      int64 // 0 for an exit
+	since      int64 // 0 for an exit that ends the membership
 	deferrable bool  // the bus may be holding it back
 }
 
@@ -99,7 +99,7 @@ func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
 // publish must be called before the transition is sent.
 func (r *memberIndex) publish(p partition.Publish) {
 	sent := sentTransition{position: p.Transition.Position, deferrable: p.Deferrable}
-	if p.Transition.Kind == membership.Entered {
+	if p.Transition.Kind == membership.Entered || p.Transition.Cause == membership.CauseChanged {
 		sent.since = sent.position.At
 	}
 	r.mu.Lock()
@@ -125,7 +125,7 @@ func (r *memberIndex) move(m partition.Move) {
 		a = new(indexedAudience)
 		r.audiences[key] = a
 	}
-	if m.Member {
+	if m.Member || m.Reenters {
 		a.members.Set(string(m.Key), m.Since)
 	} else {
 		a.members.Delete(string(m.Key))

@@ -133,7 +133,7 @@ func (pb *publisher) noteStored(e *entry, r *memberRecord, in Published) {
 		N: r.N + 1, Kind: t.Kind, Position: t.Position, Cause: t.Cause,
 		Details: records.Pack(t, in.At),
 	}
-	pb.reportMove(e.key, &r.Register, true)
+	pb.reportPublishing(e, r, true)
 	if in.Seq > pb.last.Sequence {
 		pb.last = StoredTransition{Sequence: in.Seq, Register: in.Register, Position: t.Position}
 	}
@@ -159,7 +159,7 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 	pb.unmarkDeferrable(r.first)
 	pb.requeueSkipped(e, r)
 	pb.adoptLast(e, r, in.Last)
-	pb.reportMove(e.key, &r.Register, false)
+	pb.reportPublishing(e, r, false)
 	pb.publishNext(e, r)
 	pb.m.cache.proceed(e)
 }

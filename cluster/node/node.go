@@ -188,6 +188,7 @@ func (n *Node) run(ctx context.Context) {
 	jobs.Go(func() { n.conn.KeepTime(ctx) })
 	jobs.Go(func() { n.intake.Run(ctx) })
 	jobs.Go(func() { n.watchStreams(ctx) })
+	jobs.Go(func() { announceElections(ctx, n.conn.NATS()) })
 	jobs.Go(func() { n.keepAddressIndex(ctx) })
 	jobs.Go(func() { n.watchSecrets(ctx) })
 	stored, _ := n.conn.Transitions(ctx) // after an error, the first poll sets it

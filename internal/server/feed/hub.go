@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/notice"
 	"github.com/usher-audiences/usher/internal/wire/visibility"
 )
 
@@ -54,6 +55,8 @@ type hub struct {
 	streams      map[subject.Token]map[*stream]struct{}
 	count        int                // of all streams
 	updates      *nats.Subscription // nil until there is a public attribute
+	elections    *nats.Subscription // nil until the NATS files are known to permit it
+	lastElection string             // the last notice of one
 }
 
 // pendingWork is a stream's outstanding work. The hub's lock protects it.
@@ -105,6 +108,9 @@ func (h *hub) close() error {
 	err := errors.Join(h.sub.Unsubscribe(), h.announcements.Unsubscribe())
 	if h.updates != nil { // without streams, nothing sets it any more
 		err = errors.Join(err, h.updates.Unsubscribe())
+	}
+	if h.elections != nil {
+		err = errors.Join(err, h.elections.Unsubscribe())
 	}
 	if errors.Is(err, nats.ErrConnectionClosed) {
 		return nil
@@ -176,6 +182,26 @@ func (h *hub) checkGapLocked() {
 	}
 	h.gaps = gaps
 	h.resumeAll(false)
+}
+
+// followElections subscribes to the nodes' notices, unless it has done so. The first release's NATS files deny that.
+func (h *hub) followElections() (err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.elections == nil && !h.ended {
+		h.elections, err = h.nc.Subscribe(notice.SubjectElected, h.onElection)
+	}
+	return err
+}
+
+// onElection makes all streams catch up once, however many nodes announce the election (rule 41e).
+func (h *hub) onElection(m *nats.Msg) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if election := string(m.Data); election != h.lastElection {
+		h.lastElection = election
+		h.resumeAll(false)
+	}
 }
 
 // resumeAll makes every stream verify its position and catch up. The caller holds the lock.

@@ -97,6 +97,9 @@ func (s *stream) askActor(ctx context.Context) (*records.Response, error) {
 	if err := s.feed.files.check(s.feed.closing, s.feed.cfg.Conn); err != nil {
 		return nil, err
 	}
+	if err := s.feed.hub.followElections(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, actorWaitMax)
 	defer cancel()
 	for attempt := 0; ; attempt++ {

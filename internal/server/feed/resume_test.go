@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -17,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
+	"github.com/usher-audiences/usher/internal/wire/notice"
 	"github.com/usher-audiences/usher/internal/wire/records"
 )
 
@@ -194,4 +196,30 @@ func TestPageOpensWithoutAnAnswer(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, frozen.Flush())
 	s.listen(s.sign(ann), "", http.StatusOK).wantMemberships("cart")
+}
+
+func TestPageCatchesUpAfterAnElection(t *testing.T) {
+	t.Parallel()
+	s := startAsGateway(t, false, cart)
+	p := s.listen(s.sign(ann), "", http.StatusOK)
+	p.wantMemberships()
+	defer time.AfterFunc(testutil.Timeout, p.close).Stop()
+
+	nc := s.Node.Conn().NATS()
+	js, err := jetstream.New(nc)
+	testutil.Must(t, err)
+	transitions, err := js.Stream(t.Context(), subject.StreamTransitions)
+	testutil.Must(t, err)
+	silent := transitions.CachedInfo().Config
+	silent.RePublish = nil // as between two leaders
+	_, err = js.UpdateStream(t.Context(), silent)
+	testutil.Must(t, err)
+	s.track("Product Added", ann, "")
+	testutil.Eventually(t, func() error {
+		_, err := transitions.GetLastMsgForSubject(t.Context(), subject.Transition("cart", "*"))
+		return err
+	})
+
+	testutil.Must(t, nc.Publish(notice.SubjectElected, []byte(`{"at":"2026-01-01T00:00:00Z"}`)))
+	p.want("entered", "cart")
 }

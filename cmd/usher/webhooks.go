@@ -102,6 +102,9 @@ func readWebhooks(term *terminal, path string, private bool, log *slog.Logger) (
 		if err != nil {
 			return nil, usagef("%s: %s: %w", path, all[i].Name, err)
 		}
+		if presets.WantsForm(&all[i]) { // a subscriber's credentials cannot read the level
+			log.Warn("a webhook sends JSON whatever its Content-Type; for a form, use a stored destination", "webhook", all[i].Name)
+		}
 		hooks[i] = destination.Config{Destination: all[i], Sender: sender, Logger: log}
 	}
 	return hooks, nil

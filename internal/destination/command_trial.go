@@ -136,12 +136,16 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, cfg preset.C
 // draft joins a destination that is not stored with its channel, if it has one.
 func (s *Service) draft(ctx context.Context, cfg preset.Config) (*stored, error) {
 	channel, err := s.channelOf(ctx, cfg.Channel)
-	if err == nil && cfg.Channel != "" {
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Channel != "" {
 		if cfg, err = catalog.OnChannel(cfg, channel.Spec); err != nil {
 			return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", cfg.Name, err)
 		}
 	}
-	return &stored{Config: Config{Destination: cfg}}, err
+	d := &stored{Config: Config{Destination: cfg}}
+	return d, s.followLevel(ctx, d)
 }
 
 // inventAddresses returns carried data and attributes with a placeholder for each address that an entry needs, or nil.

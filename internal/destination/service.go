@@ -105,6 +105,7 @@ type stored struct {
 	invalid error // this build cannot read the document
 
 	channelState pause.Switch // zero without a channel
+	awaitsForms  bool         // it sends JSON only because of the installation's level
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
@@ -133,7 +134,31 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	if at := d.channelState.At; !at.IsZero() {
 		d.Revision += fmt.Sprint("-", at.UnixNano())
 	}
-	return d, nil
+	return d, s.followLevel(ctx, d)
+}
+
+// followLevel makes a destination that wants a form send one, if the installation's level has forms.
+func (s *Service) followLevel(ctx context.Context, d *stored) error {
+	if !catalog.WantsForm(&d.Destination) {
+		return nil
+	}
+	at, err := s.conn.Definitions().Level(ctx)
+	if err != nil {
+		return err
+	}
+	d.Destination.Form = at.SendsForms()
+	d.awaitsForms = !at.SendsForms()
+	return nil
+}
+
+// finalizedSince reports whether `usher finalize` has changed one of the destinations since they were loaded. It
+// leaves a failed read to the next call.
+func (s *Service) finalizedSince(ctx context.Context, loaded []*stored) bool {
+	if !slices.ContainsFunc(loaded, func(d *stored) bool { return d.awaitsForms }) {
+		return false
+	}
+	at, err := s.conn.Definitions().Level(ctx)
+	return err == nil && at.SendsForms()
 }
 
 // find returns a stored destination. Statuses also lists webhooks, so the
@@ -180,7 +205,7 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 		return nil, err
 	}
 	now := &listing{revisions: revisions}
-	if before := s.listed.Load(); before != nil && before.revisions == now.revisions {
+	if before := s.listed.Load(); before != nil && before.revisions == now.revisions && !s.finalizedSince(ctx, before.all) {
 		return slices.Clone(before.all), nil
 	}
 	resources, err := s.control.Resources(ctx, catalog.Kind)

@@ -3,6 +3,7 @@ package destination
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ const (
 type runner struct {
 	*Service
 	supervisors map[string]*supervisor // by the destination's name
+	supervised  []*stored              // their destinations
 	running     sync.WaitGroup
 	swept       uint64 // the last dead letter that sweep has read
 
@@ -75,7 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	r.watch(ctx, changed)
 }
 
-// watch reconciles after each change of a document or a switch, until ctx ends.
+// watch reconciles after each change of a document, a switch or the level, until ctx ends.
 func (r *runner) watch(ctx context.Context, changed <-chan struct{}) {
 	poll := time.NewTicker(switchPollEvery)
 	defer poll.Stop()
@@ -93,7 +95,7 @@ func (r *runner) watch(ctx context.Context, changed <-chan struct{}) {
 		case <-poll.C:
 		}
 		r.noticeChanges()
-		if r.noticeSwitches(ctx) {
+		if r.noticeSwitches(ctx) || r.finalizedSince(ctx, r.supervised) {
 			stale = true
 		}
 		if stale {
@@ -132,6 +134,7 @@ func (r *runner) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.supervised = all
 	unmatched := r.supervisors
 	r.supervisors = make(map[string]*supervisor, len(all))
 	for _, d := range all {
@@ -156,7 +159,7 @@ func (r *runner) reconcile(ctx context.Context) error {
 
 // supervisorFor returns old if that runs d's version, and otherwise starts its replacement. old may be nil.
 func (r *runner) supervisorFor(ctx context.Context, d *stored, old *supervisor) *supervisor {
-	version := d.durable() + " " + d.Revision
+	version := fmt.Sprintf("%s %s %t", d.durable(), d.Revision, d.Destination.Form)
 	if old != nil && old.version == version {
 		return old
 	}

@@ -7,7 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
 
 // Rule 40a.
@@ -77,5 +79,34 @@ func TestLateNodeKeepsWhatAnEditHasAdded(t *testing.T) {
 		}
 		s.toggle("trial", "ann")
 		s.wantAfter(pinTimeout, "late: ann entered")
+	})
+}
+
+func TestRunningDestinationSendsFormsOnceFinalized(t *testing.T) {
+	withTermSite(t, func(t *testing.T, s *termSite) {
+		nc := s.admin.conn.NATS()
+		testserver.KeepBaseLevel(t, nc)
+		s.apply(`"headers": {"Content-Type": "application/x-www-form-urlencoded"}, "map": {"a": "b"}`)
+		n := s.start("a", 0)
+		want := func(form bool, engines int32) {
+			t.Helper()
+			all, err := n.all(t.Context()) // as a status does, before the runner's next poll
+			testutil.Must(t, err)
+			cfg, err := catalog.Parse("draft", s.document.Spec)
+			testutil.Must(t, err)
+			draft, err := n.draft(t.Context(), cfg)
+			testutil.Must(t, err)
+			pass(10 * time.Second)
+			if got := all[0].Destination.Form; got != form || draft.Destination.Form != form {
+				t.Errorf("got a form: %t, in a preview: %t, want %t", got, draft.Destination.Form, form)
+			}
+			if got := n.engines.Load(); got != engines {
+				t.Errorf("got %d engines, want %d", got, engines)
+			}
+		}
+		want(false, 1)
+		_, err := nc.Request("$KV.usher_definitions.head", []byte(`{"revision":0,"evaluation":23}`), time.Second)
+		testutil.Must(t, err)
+		want(true, 2)
 	})
 }

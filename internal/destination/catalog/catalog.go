@@ -93,6 +93,20 @@ func Encoder(cfg preset.Config) (*outbound.Encoder, error) {
 	return outbound.NewEncoder(cfg, format)
 }
 
+// WantsForm reports whether a destination sends a form, at a level that has forms.
+func WantsForm(cfg *preset.Config) bool { return hasFormHeader(cfg) && len(cfg.Map) > 0 }
+
+// hasFormHeader reports whether an http destination's Content-Type is a form's, in literal text.
+func hasFormHeader(cfg *preset.Config) bool {
+	for name, value := range cfg.Headers {
+		if text, ok := value.(string); ok && strings.EqualFold(name, "Content-Type") {
+			media, _, _ := strings.Cut(text, ";")
+			return cfg.To == plainHTTP && strings.EqualFold(strings.TrimSpace(media), "application/x-www-form-urlencoded")
+		}
+	}
+	return false
+}
+
 // Sender is [Open] with the concrete type, which can also test a request.
 func Sender(cfg preset.Config, policy outbound.Policy) (*outbound.Sender, error) {
 	encoder, err := Encoder(cfg)

@@ -51,6 +51,7 @@ func ChannelResource() control.Kind {
 		}
 		joined, _ := join(preset.Config{}, cfg) // parse has reported any error
 		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined), Listed: listed(cfg.Name, joined.Policy)}
+		spec.OnFinalize = onFinalize(&joined)
 		spec.Warnings = append(spec.Warnings, limitWarnings(control.KindChannel, cfg.Name, file, src)...)
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))
@@ -163,11 +164,16 @@ func join(campaign, channel preset.Config) (preset.Config, error) {
 	cfg.Map, cfg.Address = nested.(map[string]any), []string{"map." + field}
 	mapping.Merge(cfg.Map, channel.Map)
 	fixed := slices.Collect(maps.Keys(cfg.Map))
+	reserved := func(name string) bool {
+		return outbound.IsEnvelope(name) || slices.ContainsFunc(fixed, func(other string) bool { return strings.EqualFold(name, other) })
+	}
 	for _, name := range slices.Sorted(maps.Keys(campaign.Map)) {
 		if e.content != nil && !slices.Contains(e.content, name) {
 			return campaign, preset.Invalid("map", "a destination on channel %s cannot set %q, only %s", channel.Name, name, strings.Join(e.content, ", "))
 		}
-		if outbound.IsEnvelope(name) || slices.ContainsFunc(fixed, func(other string) bool { return strings.EqualFold(name, other) }) {
+		outer, _, _ := strings.Cut(name, "[") // many readers of forms take to[] or to[0] for to
+		replacesInForm := hasFormHeader(&channel) && reserved(strings.TrimSpace(outer))
+		if reserved(name) || replacesInForm {
 			return campaign, preset.Invalid("map", "only channel %s can set %q: remove it", channel.Name, name)
 		}
 		cfg.Map[name] = campaign.Map[name]

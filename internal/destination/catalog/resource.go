@@ -22,7 +22,7 @@ func Resource() control.Kind {
 		if err != nil {
 			return control.Spec{}, err
 		}
-		spec := control.Spec{JSON: Marshal(cfg), Channel: cfg.Channel}
+		spec := control.Spec{JSON: Marshal(cfg), Channel: cfg.Channel, OnFinalize: onFinalize(&cfg)}
 		if cfg.To == preset.Workers {
 			spec.Feature = "a worker group"
 		}
@@ -41,6 +41,14 @@ func Resource() control.Kind {
 		return spec, nil
 	}
 	return kind
+}
+
+// onFinalize returns [control.Spec.OnFinalize] for a destination or a channel.
+func onFinalize(cfg *preset.Config) string {
+	if WantsForm(cfg) {
+		return "will send forms instead of JSON"
+	}
+	return ""
 }
 
 // LateFromMembers explains `from: members` on a destination that began without it.
@@ -91,6 +99,10 @@ func warnings(cfg *preset.Config, canonical []byte, at audience.Place) audience.
 	identified := regexp.MustCompile(`"(external_id|user_alias|braze_id|email|phone|phone_number|profile)":`).Match(canonical)
 	if (cfg.To == "braze" || cfg.To == "klaviyo") && !cfg.KnownOnly && !identified {
 		warn("the transitions of anonymous users will become dead letters", "add users: known, or map an identifier")
+	}
+	if hasFormHeader(cfg) && len(cfg.Map) == 0 {
+		warn("it has a form's Content-Type, but sends JSON", "if the receiver takes a form, list its fields in map")
+		found[len(found)-1].Lenient = true
 	}
 	return found
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -154,6 +156,43 @@ func TestMapAgainstCarry(t *testing.T) {
 		}
 		if len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
 			t.Errorf("%s with %s: got %q, want %q", c.carried, c.destination, got, c.want)
+		}
+	}
+}
+
+const (
+	formHeader  = "url: https://crm.example\nheaders: {content-type: 'Application/X-WWW-Form-Urlencoded ; charset=utf-8'}\n"
+	formChannel = "channel: sms\naddress: {trait: phone, field: number}\nconsent: none\n" + formHeader
+)
+
+func TestFinalizeNamesWhatWillSendForms(t *testing.T) {
+	t.Parallel()
+	const trigger = cart + "mode: trigger\n"
+	type result struct{ named, warned bool }
+	for src, want := range map[string]result{
+		trigger + formHeader + "map: {a: b}": {named: true},
+		trigger + formHeader:                 {warned: true},
+		formChannel:                          {named: true},
+
+		trigger + formHeader + "to: segment\ncredentials: ${KEY}\nmap: {a: b}":                 {},
+		trigger + "url: https://crm.example\nheaders: {Content-Type: text/plain}\nmap: {a: b}": {},
+	} {
+		docs, err := parseFile(src)
+		testutil.Must(t, err)
+		spec := docs.Resources[0].Spec
+		warned := len(spec.Warnings) == 1 && spec.Warnings[0].Lenient
+		if got := (result{named: spec.OnFinalize != "", warned: warned}); got != want {
+			t.Errorf("got %+v, want %+v for\n%s", got, want, src)
+		}
+	}
+}
+
+func TestCampaignCannotReplaceAFieldOfItsChannelsForm(t *testing.T) {
+	t.Parallel()
+	for field, refused := range map[string]bool{"number[]": true, "bcc[0]": true, "tags[]": false} {
+		_, err := OnChannel(preset.Config{Map: map[string]any{field: "x"}}, []byte(formChannel))
+		if (err != nil) != refused {
+			t.Errorf("%s: got %v, want a refusal: %t", field, err, refused)
 		}
 	}
 }

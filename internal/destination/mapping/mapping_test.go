@@ -88,3 +88,13 @@ func TestErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestGreetingOfTheManual(t *testing.T) {
+	t.Parallel()
+	const greeting = `data.?name.orValue("") == "" ? "Hello!" : "Hello " + data.name + "!"`
+	for data, want := range map[string]string{`{"name": "Ann"}`: `"Hello Ann!"`, `{"name": ""}`: `"Hello!"`, `{"a": ""}`: `"Hello!"`} {
+		if got, err := apply(t, strings.ReplaceAll(greeting, "data", data)); got != want || err != nil {
+			t.Errorf("%s: got %s, %v, want %s", data, got, err, want)
+		}
+	}
+}

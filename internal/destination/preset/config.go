@@ -78,6 +78,8 @@ type Config struct {
 	URL string
 	// Body selects one of the preset's body formats. Empty means its default.
 	Body string
+	// Form sends the Map as a form instead of JSON. The service sets it from the headers and the installation's level.
+	Form bool
 	// Secrets sign the requests: one, or two during a rotation.
 	Secrets []string
 	// Store resolves ${secret:NAME}. A node sets it when it opens a sender; nil has no secrets.

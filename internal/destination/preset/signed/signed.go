@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +21,10 @@ import (
 
 // New returns the format of a destination with `to: http`.
 func New(cfg *preset.Config) (*outbound.Format, error) {
+	encode := func(fields map[string]any) ([]byte, error) { return outbound.JSON(fields) }
+	if cfg.Form {
+		encode = encodeForm
+	}
 	format := &outbound.Format{
 		Limits: preset.Limits{Items: 1},
 		Encode: func(m *outbound.Message) ([]byte, error) {
@@ -27,9 +32,9 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 			m.Header["Webhook-Id"] = m.ID
 			switch {
 			case cfg.Body == "segment":
-				return outbound.JSON(mapping.Merge(segment.Track(m), m.Mapped))
+				return encode(mapping.Merge(segment.Track(m), m.Mapped))
 			case m.Mapped != nil:
-				return outbound.JSON(m.Mapped)
+				return encode(m.Mapped)
 			default:
 				return json.Marshal(m.Transition)
 			}
@@ -53,6 +58,34 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		format.SecretHeaders = []string{"Webhook-Signature"}
 	}
 	return format, nil
+}
+
+// encodeForm returns fields as application/x-www-form-urlencoded. A list repeats its name.
+func encodeForm(fields map[string]any) ([]byte, error) {
+	form := url.Values{}
+	for name, value := range fields {
+		items, isList := value.([]any)
+		if !isList {
+			items = []any{value}
+		}
+		for _, item := range items {
+			text, err := formValue(item)
+			if err != nil {
+				return nil, err
+			}
+			form.Add(name, text)
+		}
+	}
+	return []byte(form.Encode()), nil
+}
+
+// formValue returns null as empty text, and an object or an inner list as JSON.
+func formValue(value any) (string, error) {
+	if text, ok := mapping.Text(value); ok || value == nil {
+		return text, nil
+	}
+	text, err := outbound.JSON(value)
+	return string(text), err
 }
 
 // signer signs with every secret, so that a receiver may know either one during

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -116,5 +117,21 @@ func TestMappedURLAndHeaders(t *testing.T) {
 		if _, err := r.Encode("id", with(c.path, c.header)); err == nil || !strings.HasPrefix(err.Error(), c.field) {
 			t.Errorf("%.20q and %q: got %v, want an error in %s", c.path, c.header, err, c.field)
 		}
+	}
+}
+
+func TestFormIsSentAndSigned(t *testing.T) {
+	t.Parallel()
+	data := map[string]any{"id": 12345678901, "name": "Zoë & co=1+1", "tags": []any{"a b", true, nil, []any{1}}}
+	call := subject(preset.Config{Form: true, Map: map[string]any{
+		"id": preset.Formula("data.id"), "name": preset.Formula("data.name"), "tags[]": preset.Formula("data.tags"),
+		"missing": preset.Formula("data.?coupon"), "none": []any{}, "empty": "", "vars": map[string]any{"1": "<b>"},
+	}}).Start(t).Deliver(conformance.Transition(t, usher.Entered, "ann", data))
+	want := url.Values{
+		"id": {"12345678901"}, "name": {"Zoë & co=1+1"}, "tags[]": {"a b", "true", "", "[1]"},
+		"empty": {""}, "vars": {`{"1":"<b>"}`},
+	}.Encode()
+	if string(call.Body) != want {
+		t.Errorf("got %s, want %s", call.Body, want)
 	}
 }

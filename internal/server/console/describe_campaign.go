@@ -7,7 +7,11 @@ import (
 )
 
 // cartFormula matches the sum that the campaign templates write in web/src/console/rule/cart.ts.
-var cartFormula = regexp.MustCompile(`^\(event == "([^"\\]+)" \? -1\.0 : 1\.0\)( \* \(has\(properties\.\w+\) \? double\(properties\.\w+\) : 1\.0\))?$`)
+var cartFormula = regexp.MustCompile(`^\(event == "([^"\\]+)" \? -1\.0 : 1\.0\)( \* \((` + cartQuantity + `)\))?$`)
+
+// cartQuantity matches that sum's quantity, also as releases up to 0.8.0 wrote it.
+const cartQuantity = `properties\.\?\w+\.orValue\(''\) in \['', null\] \? 1\.0 : double\(properties\.\w+\)` +
+	`|has\(properties\.\w+\) \? double\(properties\.\w+\) : 1\.0`
 
 // describeIdiom describes the conditions of the campaign templates by their purpose. It returns "" for any other.
 func describeIdiom(c audience.Condition) string {

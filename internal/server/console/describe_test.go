@@ -69,3 +69,17 @@ func TestGroupsAndFormulasInWords(t *testing.T) {
 		}
 	}
 }
+
+func TestCartIsDescribedWithTheQuantityOfEachRelease(t *testing.T) {
+	t.Parallel()
+	for _, quantity := range []string{
+		`has(properties.qty) ? double(properties.qty) : 1.0`,
+		`properties.?qty.orValue('') in ['', null] ? 1.0 : double(properties.qty)`,
+	} {
+		when := `{sum: {formula: "(event == \"R\" ? -1.0 : 1.0) * (` + quantity + `)"}, of: [A, R], gt: 0, within: 1d}`
+		const want = "Users who have a product left in their cart, counting A minus R within 1 day"
+		if got := summarizeRule(defined(t, when)); got != want {
+			t.Errorf("%s: got %q, want %q", quantity, got, want)
+		}
+	}
+}

@@ -9,6 +9,8 @@ import { json } from 'node:stream/consumers'
 import { interrupts, schedule } from '../src/console/campaign/schedule'
 import { audienceText, Site, templates } from '../src/console/campaign/templates'
 import type { Channel } from '../src/console/destinations/channel'
+import { cartEventsOf, productsLeft } from '../src/console/rule/cart'
+import { factorsOf, product as multiplied } from '../src/console/rule/product'
 import { settings } from '../src/console/rule/settings'
 import { type Mapping, plain, read } from '../src/console/rule/text'
 import { setWithWaits } from '../src/console/rule/waits'
@@ -318,6 +320,50 @@ for (const [kind, call] of Object.entries({
     expect(status, stdout + stderr).toBe(0)
   })
 }
+
+test('templates survive long numeric IDs, missing properties and empty text', () => {
+  const id = 44012345678901
+  const added = (more: object): Action => ['Product Added', { product_id: id, ...more }]
+  const removed = (more: object): Action => ['Product Removed', { product_id: id, ...more }]
+  const viewed = (more: object): Action => ['Product Viewed', { product_id: id, ...more }]
+  const article: Action = ['Article Read', { article_id: id }]
+  const entry = (at: string, data: object, key?: string) => [{ at, key, entered: true, data }]
+  const cases: [template: string, actions: Action[], expect: object[]][] = [
+    ['Abandoned cart', [added({ quantity: '3' }), ...[undefined, '', null].map((q) => removed({ quantity: q }))], []],
+    ['Abandoned cart', [added({ quantity: '' })], entry('90m', { cart: [{ id: String(id), quantity: 1 }] })],
+    ['Abandoned checkout', [['Checkout Started', { total: 40 }]], entry('1h', { total: 40 })],
+    [
+      'Abandoned browsing',
+      [viewed({ name: 'Hat' }), viewed({ product_id: 7, name: '' }), viewed({ product_id: 8 })],
+      entry('150m', { product: 'Hat', product_id: id }),
+    ],
+    ['Welcome', [['Signed Up']], entry('35m', {})],
+    ['Review request', [['Order Completed', { order_id: id }]], entry('14d', { order: id }, `order:${id}`)],
+    ['Win-back', [['Order Completed', { total: '' }]], entry('60d', {})],
+    ['Lapsed reader', [article, article, article], entry('7d30m', {})],
+  ]
+  const entity =
+    '{entity: order, id: order_id, events: ["Order *", Product Reviewed], owned: true, created_by: Order Completed}'
+  const file = test.info().outputPath('template.yaml')
+  for (const [name, actions, expected] of cases) {
+    const definition = templates.find((t) => t.name === name)!.definition(new Site([], []), 'email')
+    const timeline = actions.map(([track, properties]) => ({ at: '0s', track, properties }))
+    const later = expected.length ? [] : [{ at: '3h', page: 'Home' }]
+    const tests = [{ traits: { email: 'ann@example.com' }, timeline: [...timeline, ...later], expect: expected }]
+    writeFileSync(file, `${entity}\n---\n${audienceText({ ...definition, tests })}`)
+    const { status, stdout, stderr } = spawnSync(process.env.USHER!, ['test', file], { encoding: 'utf8' })
+    expect.soft(status, `${name}: ${stdout}${stderr}`).toBe(0)
+  }
+})
+
+test('the builder recognizes its quantities, and those of earlier releases', () => {
+  const earlier = '(has(properties.qty) ? double(properties.qty) : 1.0)'
+  const cart = productsLeft({ added: 'A', removed: 'R', ordered: 'O', quantity: 'qty' }, '1d')
+  for (const sum of [cart.sum, { formula: `(event == "R" ? -1.0 : 1.0) * ${earlier}` }])
+    expect(cartEventsOf({ ...cart, sum })).toEqual(['A', 'R'])
+  for (const sum of [multiplied('price', 'qty'), { formula: `double(properties.price) * ${earlier}` }])
+    expect(factorsOf(sum)).toEqual(['price', 'qty'])
+})
 
 test('the sentence and the question follow the rule', () => {
   const channel = { channel: 'email', limit: { count: 2, within: '7d' } } as Channel

@@ -117,7 +117,8 @@ export const orderId = (site: Site): string | undefined =>
 export const hasAddress = (trait: string): Mapping => ({ trait, blank: false })
 
 /** Its window is that of the rule's own event. A longer one would only keep visitors from expiring. */
-const last = (property: string | undefined, of: string) => property && { last: property, of, within: '1d' }
+const last = (property: string | undefined, of: string, where?: Mapping) =>
+  property && { last: property, of, ...(where && { where }), within: '1d' }
 
 /** Returns a campaign that waits until a person has left the site, and whose goal is an order. */
 function afterVisit(site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping {
@@ -164,6 +165,8 @@ function abandonedCheckout(site: Site, address: string): Mapping {
 
 function abandonedBrowsing(site: Site, address: string): Mapping {
   const { viewed, added, checkout, ordered } = site.events
+  const name = site.property(productNames, 'viewed')
+  const named = name ? { [name]: { blank: false } } : undefined // or the name and the ID could be of different products
   return afterVisit(
     site,
     address,
@@ -173,8 +176,8 @@ function abandonedBrowsing(site: Site, address: string): Mapping {
     ],
     { hold_for: '2h', max_entries: onceIn('14d') },
     {
-      product: last(site.property(productNames, 'viewed'), viewed),
-      product_id: last(site.property(productIds.slice(0, -1), 'viewed'), viewed),
+      product: last(name, viewed, named),
+      product_id: last(site.property(productIds.slice(0, -1), 'viewed'), viewed, named),
     },
   )
 }

@@ -1,6 +1,7 @@
 // The conditions and values of the campaign templates that the sentence describes by their purpose.
 // describe_campaign.go in the node recognizes the same conditions.
 
+import { modernized, quantityOf } from './product'
 import { isMapping, type Mapping, same } from './text'
 
 /** A site's events that change a cart, and their properties. */
@@ -16,10 +17,9 @@ export const notInVisit = { not: { session: 'events', gte: 1 } }
 
 export const isNotInVisit = (c: unknown): boolean => same(c, notInVisit)
 
-/** A missing quantity counts as 1. */
 function change(removed: string, quantity?: string): string {
   const sign = `(event == ${JSON.stringify(removed)} ? -1.0 : 1.0)`
-  return quantity ? `${sign} * (has(properties.${quantity}) ? double(properties.${quantity}) : 1.0)` : sign
+  return quantity ? `${sign} * ${quantityOf(quantity)}` : sign
 }
 
 /**
@@ -40,8 +40,8 @@ export function cartEventsOf(c: Mapping): [string, string] | undefined {
   if (!isMapping(c.sum) || !Array.isArray(c.of) || c.of.length !== 2 || c.gt !== 0) return undefined
   if (Object.keys(c).some((key) => !['sum', 'of', 'per', 'since', 'within', 'gt'].includes(key))) return undefined
   const [added, removed] = c.of.map(String) as [string, string]
-  const quantity = /has\(properties\.(\w+)\)/.exec(String(c.sum.formula))?.[1]
-  return c.sum.formula === change(removed, quantity) ? [added, removed] : undefined
+  const quantity = /double\(properties\.(\w+)\)/.exec(String(c.sum.formula))?.[1]
+  return modernized(c.sum.formula) === change(removed, quantity) ? [added, removed] : undefined
 }
 
 /** Returns the value that lists the products left. `details` maps further fields to properties of the latest addition. */

@@ -51,8 +51,16 @@ func ParseSchedule(text string) (Schedule, error) {
 	if times.Next(time.Now()).IsZero() {
 		return nil, fmt.Errorf("every %q: no such date exists", text)
 	}
+	spec, ok := times.(*cron.SpecSchedule)
+	if !ok {
+		return times.Next, nil
+	}
+	// The library has loaded the machine's zone or Go's, which may be stale.
+	if zone := new(audience.Zones).Find(spec.Location.String()); zone != nil && spec.Location != time.Local {
+		spec.Location = zone
+	}
 	const everyHour = 1<<24 - 1
-	if spec, ok := times.(*cron.SpecSchedule); ok && spec.Hour&everyHour != everyHour {
+	if spec.Hour&everyHour != everyHour {
 		return byWallClock(*spec), nil
 	}
 	return times.Next, nil

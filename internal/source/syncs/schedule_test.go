@@ -54,7 +54,8 @@ func TestScheduleWhenTheClocksChange(t *testing.T) {
 		{"TZ=Europe/Berlin 0,30 2,3 * * *", []string{"2027-03-28 00:00", "2027-03-28 01:00", "2027-03-28 01:30", "2027-03-29 00:00"}},
 		{"TZ=Europe/Berlin 30 * * * *", []string{"2027-10-30 23:30", "2027-10-31 00:30", "2027-10-31 01:30", "2027-10-31 02:30"}},
 		{"TZ=America/New_York 30 2 * * *", []string{"2027-03-13 07:30", "2027-03-14 07:00", "2027-03-15 06:30"}},
-		{"TZ=America/Havana @daily", []string{"2027-03-13 05:00", "2027-03-14 05:00", "2027-03-15 04:00"}},
+		{"TZ=America/Havana @daily", []string{"2026-03-07 05:00", "2026-03-08 05:00", "2026-03-09 04:00"}},
+		{"TZ=America/Vancouver @daily", []string{"2026-11-01 07:00", "2026-11-02 07:00"}}, // it no longer falls back
 	} {
 		const layout = "2006-01-02 15:04"
 		next, err := ParseSchedule(c.every)

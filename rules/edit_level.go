@@ -132,9 +132,16 @@ func (e *Evaluator) interrupts(d decisionIndex) bool {
 	if w.expects(d) && e.nearOutlook(d) == outlookFalse {
 		return false
 	}
-	w.expected = slices.DeleteFunc(w.expected, func(other decisionIndex) bool { return other == d })
+	w.setExpected(d, false)
 	return true
 }
 
 // expects reports whether the current input is a change of level that leaves the cause of an audience's wait alone.
 func (w *waitTracker) expects(d decisionIndex) bool { return slices.Contains(w.expected, d) }
+
+func (w *waitTracker) setExpected(d decisionIndex, expected bool) {
+	w.expected = slices.DeleteFunc(w.expected, func(other decisionIndex) bool { return other == d })
+	if expected {
+		w.expected = append(w.expected, d)
+	}
+}

@@ -28,9 +28,7 @@ func (e *Evaluator) followEntry(dec *decision, rec *membershipState) {
 		c := &e.changes[i]
 		if c.Kind == membership.Entered && c.Audience.Audience == dec.follows {
 			rec.waitCause, rec.interrupted = c.WaitCause, false
-			if c.Expected {
-				e.waits.expected = append(e.waits.expected, rec.decision)
-			}
+			e.waits.setExpected(rec.decision, c.Expected)
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (k *keyAudit) markMovedPeriods() {
 		}
 		for _, m := range matchesOf(c) {
 			if slices.ContainsFunc(k.matching(c, m), moved) {
-				k.markInexact(map[string]bool{id: true})
+				k.markInexact(map[string]bool{id: true, inexactPeriod: true})
 			}
 		}
 	}

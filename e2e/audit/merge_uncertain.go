@@ -27,6 +27,7 @@ const (
 	inexactLinger   = "linger" // the events that decide whether a merge keeps a linger
 	inexactRepeat   = "repeat" // an event that a merge has taken back, which the auditor retains
 	inexactStart    = "start"  // of an edited held condition, after an event that the engine need not have retained
+	inexactPeriod   = "period" // of an event, after the correction of a zone
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
@@ -208,7 +209,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	if !k.isUncertain(key) {
 		k.uncertainties[key] = append(k.uncertainties[key], uncertainty{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
 	}
-	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] || k.inexact[inexactStart] {
+	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] || k.inexact[inexactStart] || k.inexact[inexactPeriod] {
 		k.uncertainties[key][len(k.uncertainties[key])-1].atLimit = true
 	}
 }
@@ -217,7 +218,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 type uncertainty struct {
 	from  membership.Position
 	until *membership.Position // nil while it is open
-	// atLimit says that it may follow from inexactNumber, inexactLinger, inexactRepeat or inexactStart.
+	// atLimit says that it may follow from inexactNumber, inexactLinger, inexactRepeat, inexactStart or inexactPeriod.
 	atLimit bool
 }
 

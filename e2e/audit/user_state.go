@@ -369,6 +369,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.noteInput(membership.CauseRuleChanged)
 	if rules.level != k.rules.level {
 		k.noteExpected(rules)
+		k.markMovedPeriods()
 	}
 	before, left := k.rules, k.collectInherited(rules)
 	k.changedAt = k.changesUnder(rules)

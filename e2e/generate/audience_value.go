@@ -16,14 +16,13 @@ type Values struct {
 	attributes []*audience.Definition // each refers only to earlier ones
 	audiences  []*audience.Definition
 	formulas   [2]*audience.Definition // audiences with a formula condition
-	constants  []*audience.Definition  // see [Source.constantDates]
 	versions   map[*audience.Definition]uint64
 	others     []audience.Condition // counts and aggregates of the other audiences
 }
 
 // Values returns a set that is still empty. Start is as for [Source.Audiences].
 func (s *Source) Values(start int64) *Values {
-	return &Values{editor: s.Audiences(Whole, start), constants: s.constantDates("launch", start), versions: make(map[*audience.Definition]uint64)}
+	return &Values{editor: s.Audiences(Whole, start), versions: make(map[*audience.Definition]uint64)}
 }
 
 // Extend returns a revision with attributes and their audiences added. Each call edits some.
@@ -41,7 +40,7 @@ func (v *Values) Extend(revision uint64, defs []audience.Versioned) []audience.V
 	v.editAudiences()
 	v.editFormulas()
 	out := slices.Clone(defs)
-	for _, d := range slices.Concat(v.attributes, v.audiences, v.formulas[:], v.constants, v.probes()) {
+	for _, d := range slices.Concat(v.attributes, v.audiences, v.formulas[:], v.probes()) {
 		if v.versions[d] == 0 {
 			v.versions[d] = revision
 		}

@@ -23,7 +23,7 @@ func correctedZones() []string {
 // Corrected draws definitions whose results depend on the level. Start is as for [Source.Audiences].
 func (s *Source) Corrected(start int64) []audience.Versioned {
 	d := s.Audiences(Whole, start)
-	defs := s.constantDates("sale", start)
+	defs := s.constantDates(start)
 	for i := range 3 {
 		var when audience.Condition = d.someHours()
 		if d.chance(25) {
@@ -59,7 +59,8 @@ func (d *generator) someHours() *audience.TimeOfDay {
 }
 
 // constantDates draws an attribute without a source, which is a date soon after start, and an audience that compares it.
-func (s *Source) constantDates(name string, start int64) []*audience.Definition {
+func (s *Source) constantDates(start int64) []*audience.Definition {
+	const name = "sale"
 	date := time.UnixMilli(start + int64(s.IntN(int(6*hour)))).UTC().Format(time.RFC3339)
 	op := pick(s, audience.OpWithinNext, audience.OpWithinLast, audience.OpMoreThanAgo)
 	var when audience.Condition = &audience.AttributeRef{Comparison: compare(name, op, pick(s, 10*minute, hour, 24*hour))}
@@ -68,6 +69,6 @@ func (s *Source) constantDates(name string, start int64) []*audience.Definition 
 	}
 	return []*audience.Definition{
 		{Audience: audience.AttributeKey(name), When: &audience.Value{Formula: "'" + date + "'"}},
-		{Audience: membership.AudienceKey(name + "-due"), When: when, HoldFor: pick(s, 0, 0, 10*minute)},
+		{Audience: name + "-due", When: when, HoldFor: pick(s, 0, 0, 10*minute)},
 	}
 }

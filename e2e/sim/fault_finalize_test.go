@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -32,15 +33,20 @@ func TestFinalize(t *testing.T) {
 	checkCovered(t, "fault", faults, []string{"finalized"})
 }
 
-// drawFinalized draws a case whose second revision raises the level. Every fourth one also edits, as when a stop
+// newFinalizedCase returns an empty case whose second revision will raise the level.
+func newFinalizedCase(now int64) *differentialCase {
+	return &differentialCase{
+		revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64),
+		levels: map[uint64]level.Level{0: level.Base, 1: level.Base}, now: now,
+	}
+}
+
+// drawFinalized draws such a case. Every fourth one also edits, as when a stop
 // has passed both changes.
 func drawFinalized(seed uint64) *differentialCase {
 	source := generate.New(seed, 2).AcrossLevels()
-	c := &differentialCase{
-		revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64),
-		levels: map[uint64]level.Level{0: level.Base, 1: level.Base},
-		now:    winter + source.Int64N(24*60*60*1000), pace: drawPace(source),
-	}
+	c := newFinalizedCase(winter + source.Int64N(24*60*60*1000))
+	c.pace = drawPace(source)
 	audiences, corrected := source.Audiences(generate.Whole, c.now), source.Corrected(c.now)
 	traffic := source.Traffic(2)
 	traffic.SignIns = seed%3 == 0
@@ -87,5 +93,34 @@ func TestDifferentialFinalize(t *testing.T) {
 	t.Logf("%d cases; entries at the change: %v; %s", last-first, entries, &share)
 	if last-first > 100 {
 		checkCovered(t, "entry", entries, []string{"window", "rule_changed"})
+	}
+}
+
+// The correction moves Vancouver's midnight from 08:00 to 07:00 UTC. The engine has dropped a view of 07:30 as
+// yesterday's, so the auditor must excuse the entry that it would now cause, but no other.
+func TestFinalizeRestoresNoDroppedEvent(t *testing.T) {
+	t.Parallel()
+	const hour = 60 * 60 * 1000
+	defs, err := rules.Parse("rules.yaml", []byte("audience: a\nwhen: {event: View, count: 2, within: {this: day, tz: America/Vancouver}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for first, want := range map[int64]unjudged{7.5 * hour: {uncertain: 1, all: 1}, 8.5 * hour: {all: 2}} {
+		source, c := generate.New(1, 1), newFinalizedCase(winter+first)
+		versioned := []audience.Versioned{{Definition: defs[0], Version: 1}}
+		c.change(source, 1, versioned)
+		for range 2 {
+			c.add(source, audit.Message{Kind: subject.KindEvents, Payload: []byte(`{"event":"View","userId":"ann"}`)})
+			c.now += hour
+		}
+		c.change(source, 2, versioned)
+		c.now += 21 * hour
+		c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
+		diffs, verdict, err := c.compare(1)
+		var got unjudged
+		got.add(&verdict)
+		if err != nil || len(diffs) > 0 || got != want {
+			t.Errorf("first view at %d: got %+v, want %+v: %v\n%s", first, got, want, err, lines(diffs))
+		}
 	}
 }

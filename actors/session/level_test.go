@@ -122,12 +122,12 @@ func TestFinalizing(t *testing.T) {
 	cases := map[string]levelCase{
 		"an unaffected wait": {hasCart + "\nhold_for: 2h", "1h track Cart; 2h rules final; 4h tick", "03:00 entered a deadline"},
 		"a message that a merge defers": {
-			hasCart, `1h identify {"anonymousId":"guest"}; 1h1s track Cart; 1h2s rules final; 2h tick`, "01:00 entered a event",
+			hasCart, `1h identify {"anonymousId":"a_9"}; 1h1s track Cart; 1h2s rules final; 2h tick`, "01:00 entered a event",
 		},
 		"a constant date for a new user":    {beforeSale + saleAttribute, "1h rules final; 2h track Cart", "02:00 entered a session_start"},
 		"a constant date for a stored user": {beforeSale + saleAttribute, "1h track Cart; 2h rules final", "02:00 entered a rule_changed"},
 		"a constant date during a merge": {
-			beforeSale + saleAttribute, `1h identify {"anonymousId":"guest"}; 1h2s rules final; 2h tick`, "01:00 entered a rule_changed",
+			beforeSale + saleAttribute, `1h identify {"anonymousId":"a_9"}; 1h2s rules final; 2h tick`, "01:00 entered a rule_changed",
 		},
 		"a constant date begins a silent wait": {
 			"{all: [" + beforeSale + ", " + vancouverDay + "]}" + onceOnly + saleAttribute,

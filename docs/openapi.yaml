@@ -656,6 +656,11 @@ components:
         referred:
           description: Other definitions refer to the audiences in stops.
           type: boolean
+        reloaded:
+          description: The syncs whose next run is imported as a whole.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
         revision:
           description: The newest revision of the definitions.
           format: int64

@@ -201,6 +201,9 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	if len(plan.Recreated) > 0 && r.term.interactive() && !r.term.asJSON {
 		concerns = append(concerns, listedItems(plan.Recreated)+" would overwrite newer values")
 	}
+	if len(plan.Reloaded) > 0 && r.term.interactive() && !r.term.asJSON {
+		concerns = append(concerns, listedItems(plan.Reloaded)+" would lose the opt-ins since its last run")
+	}
 	if ended := plan.EndsMeasurements; len(ended) > 0 {
 		sayEndedMeasurements(ctx, r.term, r.in, ended)
 		concerns = append(concerns, "the lift result of "+listed(ended)+" would be discarded")

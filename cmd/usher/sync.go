@@ -69,8 +69,9 @@ Each source and query has its own state under --state. Set --state-name to keep
 the state when the path, host or query changes. If a table has lost a column or
 most of its rows, nothing is sent unless you pass --accept.
 
-The first run with a state, the first values of a new column, and --full fire
-no triggers. A row that is added or changes later does, so keep the state.`,
+The first run with a state, the first values of a new or retyped column, and
+--full fire no triggers. A row that is added or changes later does, so keep
+the state.`,
 		Example: `  usher sync customers.csv --key email --dry-run
   usher sync "$DATABASE_URL" --table customers --key id --columns plan,mrr
   usher sync customers.yaml --every 1m`,

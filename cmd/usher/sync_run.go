@@ -79,7 +79,7 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 	})
 	done()
 	if result.Imported > 0 {
-		s.term.say("%s marked as imported: a first run, a new column and --full fire no triggers", count(int(result.Imported), "update"))
+		s.term.say("%s marked as imported: a first run, a new or retyped column and --full fire no triggers", count(int(result.Imported), "update"))
 	}
 	if result.Orphans > 0 {
 		s.term.say("%s in list tables without a matching row in %s", count(int(result.Orphans), "key"), s.People)

@@ -110,7 +110,7 @@ func (c *crm) apply(fields string) (noted bool) {
 	testutil.Must(c.t, err)
 	review, err := c.Control().Review(c.t.Context(), plan)
 	testutil.Must(c.t, err)
-	return strings.Contains(review.Warnings.Error(), "fires no trigger")
+	return strings.Contains(review.Warnings.Error(), "will not count")
 }
 
 func (c *crm) request() *syncs.Ticket {

@@ -34,9 +34,9 @@ type Kind struct {
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
 	// Reloads, if set, reports whether an edit makes a resource reload its data, and ReloadEffect says what
-	// follows from that. See [Resource.Reloaded].
+	// follows from that, and whether it concerns all data. See [Resource.Reloaded].
 	Reloads      func(before, after []byte) bool
-	ReloadEffect string
+	ReloadEffect func(before, after []byte) (effect string, whole bool)
 	// EditWarning, if set, says which part of a change has no effect, or returns the empty string.
 	EditWarning func(Edit) string
 	// Supplied, if set, returns the names of the traits that the stored resources have set, by scope.

@@ -65,6 +65,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 		s.log.Warn("the campaigns' carried fields were not reviewed", "err", err)
 	}
 	notes = slices.Concat(notes, lost, copies, s.editFindings(plan), ResubscribeWarnings(d.Definitions...))
+	notes = append(notes, FirstValueNotes(d.changedBy(plan))...)
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {
@@ -129,6 +130,20 @@ func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.D
 	return found
 }
 
+// Reloaded returns the resources that a plan makes reload all their data.
+func (s *Service) Reloaded(plan *Plan) (items []Item) {
+	for _, w := range plan.writes {
+		kind, err := s.kinds.Find(w.item.Kind)
+		if err != nil || w.item.Change != Changed || w.next.Reloaded != w.next.Version {
+			continue
+		}
+		if _, whole := kind.ReloadEffect(w.before.Spec, w.next.Spec); whole {
+			items = append(items, w.item)
+		}
+	}
+	return items
+}
+
 // editFindings reports the edits that make a resource reload its data, and those that have no effect.
 func (s *Service) editFindings(plan *Plan) (found audience.Diagnostics) {
 	for _, w := range plan.writes {
@@ -138,8 +153,9 @@ func (s *Service) editFindings(plan *Plan) (found audience.Diagnostics) {
 		}
 		doc := plan.Documents.resource(w.item.Kind, w.item.Name)
 		if w.next.Reloaded == w.next.Version {
-			message := fmt.Sprintf("%s %s: %s", doc.Kind, doc.Name, kind.ReloadEffect)
-			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message, Note: true})
+			effect, whole := kind.ReloadEffect(w.before.Spec, w.next.Spec)
+			message := fmt.Sprintf("%s %s: %s", doc.Kind, doc.Name, effect)
+			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message, Note: !whole, Lenient: whole})
 		}
 		if kind.EditWarning == nil {
 			continue
@@ -191,9 +207,7 @@ func holdoutWarnings(given []*audience.Definition, all Definitions) (found audie
 // storedReaders returns the stored resources that a plan leaves as they are, but whose
 // definitions it may change. Each has the place of such a definition.
 func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (docs []*Document, err error) {
-	changed := slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool {
-		return versionIn(plan.Definitions.Unchanged, def.Audience) > 0
-	})
+	changed := d.changedBy(plan)
 	if len(changed) == 0 {
 		return nil, nil
 	}
@@ -216,6 +230,13 @@ func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (
 			})
 		}
 		return changed[max(at, 0)].Place, at >= 0
+	})
+}
+
+// changedBy returns the definitions that a plan adds or changes.
+func (d *Documents) changedBy(plan *Plan) []*audience.Definition {
+	return slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool {
+		return versionIn(plan.Definitions.Unchanged, def.Audience) > 0
 	})
 }
 

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/big"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/source/formula"
 	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
@@ -32,6 +34,10 @@ const (
 
 func (t Table) checkTypes() error {
 	known := []string{typeText, typeTrimmed, typeNullable, typeEscaped, typeNumber, typeDecimalComma, typeBoolean, typeDateMDY, typeDateDMY, typeJSON}
+	known = append(known, textlist.Types()...)
+	if id := cmp.Or(t.Key, t.UserColumn); textlist.IsType(t.typeOf(id)) {
+		return fmt.Errorf("column %s holds the key, so it cannot be a list", id)
+	}
 	for _, column := range slices.Sorted(maps.Keys(t.Types)) {
 		if !slices.Contains(known, t.Types[column]) {
 			return fmt.Errorf("column %s: unknown type %q: expected one of %s", column, t.Types[column], strings.Join(known, ", "))
@@ -85,6 +91,9 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	if text = strings.TrimSpace(text); text == "" || kind != typeTrimmed && isNullMarker(text) {
 		return jsonvalue.AppendNull(to), true
 	}
+	if textlist.IsType(kind) {
+		return appendItems(to, text, kind)
+	}
 	switch kind {
 	case typeNumber, typeDecimalComma:
 		number, ok := parseNumber(narrow(text), kind == typeDecimalComma)
@@ -99,6 +108,21 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	default:
 		return jsonvalue.AppendText(to, []byte(text)), true
 	}
+}
+
+// appendItems appends a text's items as a list. A JSON list stays as it is, and a JSON object does not fit.
+func appendItems(to []byte, text, kind string) ([]byte, bool) {
+	if value := jsontext.Value(text); (value.Kind() == '[' || value.Kind() == '{') && value.IsValid() {
+		return jsonvalue.AppendJSON(to, value), value.Kind() == '['
+	}
+	to = append(to, '[')
+	for i, item := range textlist.Split(text, kind) {
+		if i > 0 {
+			to = append(to, ',')
+		}
+		to = jsonvalue.AppendText(to, []byte(item))
+	}
+	return append(to, ']'), true
 }
 
 // unescape removes what keeps a spreadsheet from taking text for a formula or a number, as in

@@ -213,6 +213,7 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 			r.findings = append(r.findings, f)
 		}
 	}
+	r.findings = append(r.findings, s.changedFindings(ctx, definitions)...)
 	r.findings = append(r.findings, inexactFindings(ctx, conn.NATS())...)
 	if len(r.findings) == 0 {
 		r.findings = append(r.findings, fine(checkDefinitions, "no stored definition or resource has a warning"))
@@ -236,6 +237,22 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 		r.findings = append(r.findings, r.keyFindings(ctx, conn, s.control.Kinds(), installation.Partitions, latest)...)
 	}
 	return r, nil
+}
+
+// changedFindings reports the changed conditions that miss a first value, or that two sources can fire.
+func (s *Site) changedFindings(ctx context.Context, definitions []*audience.Definition) (found []finding) {
+	twoSources, err := s.control.TwoSourceWarnings(ctx, nil)
+	if err != nil {
+		found = append(found, notChecked(checkDefinitions, err))
+	}
+	for _, d := range append(twoSources, control.FirstValueNotes(definitions)...) {
+		f := findingOf(checkDefinitions, &d)
+		if d.Note {
+			f.Severity = bus.Note
+		}
+		found = append(found, f)
+	}
+	return found
 }
 
 // findingOf converts a warning whose file names a stored object.

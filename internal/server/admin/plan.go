@@ -83,6 +83,7 @@ type Plan struct {
 	Reactivates      []membership.AudienceKey `json:"reactivates,omitempty" doc:"The paused audiences that become active."`
 	Unpruned         []control.Item           `json:"unpruned,omitempty" doc:"The resources that prune leaves, because the files have none of their kind."`
 	Recreated        []control.Item           `json:"recreated,omitempty" doc:"The added resources that lack the state of a deleted one."`
+	Reloaded         []control.Item           `json:"reloaded,omitempty" doc:"The syncs whose next run is imported as a whole."`
 	TakenPrefixes    []TakenPrefix            `json:"takenPrefixes,omitempty" doc:"The added entities whose prefix existing users have."`
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose lift results are discarded."`
 
@@ -152,7 +153,7 @@ func planID(plan *control.Plan) string {
 func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan) (*Plan, error) {
 	plan := &Plan{
 		ID: planID(planned), Result: resultOf(planned), Concurrent: planned.Concurrent, Recreated: d.svc.Recreated(planned),
-		EndsMeasurements: planned.EndsMeasurements,
+		EndsMeasurements: planned.EndsMeasurements, Reloaded: d.svc.Reloaded(planned),
 	}
 	for _, taken := range planned.TakenPrefixes {
 		plan.TakenPrefixes = append(plan.TakenPrefixes, TakenPrefix(taken))
@@ -170,6 +171,11 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	if len(plan.Stops) == 0 && !plan.Cancels && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
 		d.checkLog(ctx, planned.Documents, plan)
+	}
+	if len(plan.Stops) == 0 && !plan.Cancels {
+		if found, err := d.svc.TwoSourceWarnings(ctx, planned); err == nil {
+			plan.LogWarnings = append(plan.LogWarnings, warnings(planned.Documents.Sorted(found))...)
+		}
 	}
 	d.checkFit(ctx, planned, plan)
 	plan.FailingTests = warnings(planned.Documents.Sorted(d.svc.FailingTests(ctx, planned)))

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/rules"
@@ -136,6 +137,7 @@ func (u traitUses) addComparison(prefix string, c *audience.Comparison) {
 			}
 		} else if !op.Op.TestsPresence() {
 			use.compared(op.Operand)
+			use.list = use.list || textlist.IsExpected(c.Path, string(op.Op))
 		}
 	}
 }

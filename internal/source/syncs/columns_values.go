@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/source/textsample"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -13,6 +15,7 @@ import (
 type traitUse struct {
 	consent *rules.Consent
 	boolean bool     // a condition compares it with a boolean
+	list    bool     // a condition looks for an item in it
 	texts   []string // that conditions compare it with
 }
 
@@ -50,10 +53,15 @@ func (u *traitUse) misread(column string, texts []string) string {
 			return fmt.Sprintf("column %q has %q, which neither grants nor withdraws that consent: list the value under granted or withdrawn in its declaration", column, text)
 		case u.consent == nil && u.boolean && !isBoolean && !slices.Contains(u.texts, text):
 			return fmt.Sprintf("column %q has %q, which conditions read as neither true nor false: correct the value, or declare the column's type as boolean", column, text)
+		case u.list && textlist.TypeOf(text) != "" && !slices.ContainsFunc(u.texts, hasSeparator):
+			return fmt.Sprintf("column %q has %q, which conditions read as one item: split it with --column-type %s=%s, or types: {%[3]s: %[4]s}",
+				column, text, strings.ReplaceAll(column, " ", "_"), textlist.TypeOf(text))
 		}
 	}
 	return ""
 }
+
+func hasSeparator(text string) bool { return textlist.TypeOf(text) != "" }
 
 // texts returns the texts of each column of a preview.
 func (p *Preview) texts() map[string][]string {

@@ -90,13 +90,18 @@ func (c *comparison) change(ctx context.Context, one change) error {
 		if one.payload == nil {
 			return nil
 		}
+		if one.reloaded != nil {
+			if err := c.options.Preview(one.reloaded); err != nil {
+				return err
+			}
+		}
 		return c.options.Preview(one.payload)
 	}
 	if err := c.next.add([]byte(one.key), one.settled); err != nil {
 		return err
 	}
 	c.batch = append(c.batch, one)
-	c.bytes += len(one.payload)
+	c.bytes += len(one.reloaded) + len(one.payload)
 	if len(c.batch) < batchMax && c.bytes < batchBytes {
 		return nil
 	}

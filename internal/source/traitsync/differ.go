@@ -17,7 +17,8 @@ import (
 type change struct {
 	key      string
 	payload  []byte      // nil if there is nothing to send
-	imported bool        // it fires no trigger
+	reloaded []byte      // an imported update that precedes payload, or nil
+	imported bool        // some of its values fire no trigger
 	bad      bool        // only its withdrawals count
 	pending  cellDigests // recorded while the update is in flight
 	settled  ledgerEntry // recorded once the update is stored
@@ -47,8 +48,6 @@ type differ struct {
 	names []string  // of all traits that this sync may have set
 	dated time.Time // the timestamp of updates; zero for none
 	dirty bool      // the state has changed
-	// reloading is set until a run has finished since an edit that may give unchanged rows other values.
-	reloading bool
 }
 
 func newDiffer(r *reading, s *shape, out recorder) differ {
@@ -118,36 +117,51 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry, deleted b
 		// format's last run: it replaces that run's values, and leaves newer ones.
 		send, at, one.pending = cells, d.shape.LegacyRun, nil
 	}
-	if len(send) > 0 {
-		one.imported = d.imports(send, before)
-		if cells[0].name == ownerCell && send[0].name != ownerCell { // the entity may have expired
-			send = slices.Insert(send, 0, cells[0])
+	if len(send) == 0 {
+		return one
+	}
+	encode := func(part []cell, imported bool, marks []byte) []byte {
+		if cells[0].name == ownerCell && part[0].name != ownerCell { // the entity may have expired
+			part = slices.Concat(cells[:1], part)
 		}
-		var marks []byte
-		if !one.imported && d.Entity == "" {
-			marks = d.consentMarks(send, was, deleted)
-		}
-		one.payload = message(key, send, at, one.imported, marks)
-		if len(one.payload) > usher.MessageMax { // the names do not fit, so the whole update is marked
-			one.imported = true
-			one.payload = message(key, send, at, true, nil)
-		}
+		return message(key, part, at, imported, marks)
+	}
+	imported, live := d.split(send, before)
+	if len(live) > 0 {
+		one.payload = encode(live, false, d.marks(live, was, deleted))
+	}
+	switch {
+	case len(live) == 0, len(one.payload) > usher.MessageMax: // if the marks do not fit, the whole update is marked
+		one.imported, one.payload = true, encode(send, true, nil)
+	case len(imported) > 0:
+		one.imported, one.reloaded = true, encode(imported, true, nil)
 	}
 	return one
 }
 
-// consentMarks returns the members of an update that keep its cells from undoing a later opt-out. A cell that is sent for
-// the first time, or again, may not have changed in the source, and a deleted row is nobody's decision. Any other
-// cell changed at some time since the last run. A sync may not read the definitions, so any scalar may be a consent.
-func (d *differ) consentMarks(send []cell, before cellDigests, deleted bool) (marks []byte) {
+// marks returns the members of an update that say how old its cells are. "initial" names those that are sent for the
+// first time, or again, so that a key's first traits count as changes.
+//
+// The marks also keep a cell from undoing a later opt-out. An initial cell may not have changed in the source, and a
+// deleted row is nobody's decision. Any other cell changed at some time since the last run. A sync may not read the
+// definitions, so any scalar of a user may be a consent.
+func (d *differ) marks(send []cell, before cellDigests, deleted bool) (marks []byte) {
+	changedAfter := d.shape.LastRun.UnixMilli()
+	if d.shape.Edited.Repairs {
+		changedAfter = 1
+	}
 	var initial []string
 	for _, c := range send {
-		switch composite := bytes.HasPrefix(c.value, []byte("[")) || bytes.HasPrefix(c.value, []byte("{")); {
-		case composite:
-		case deleted || before.of(c.name) < digestMin || d.shape.LastRun.IsZero():
+		composite := bytes.HasPrefix(c.value, []byte("[")) || bytes.HasPrefix(c.value, []byte("{"))
+		switch {
+		case c.name == ownerCell:
+		case before.of(c.name) < digestMin:
+			initial = append(initial, c.name)
+		case composite || d.Entity != "":
+		case deleted || d.shape.LastRun.IsZero():
 			initial = append(initial, c.name)
 		case marks == nil:
-			marks = fmt.Appendf(nil, `,"changedAfter":%d`, d.shape.LastRun.UnixMilli())
+			marks = fmt.Appendf(nil, `,"changedAfter":%d`, changedAfter)
 		}
 	}
 	if len(initial) > 0 {
@@ -157,16 +171,23 @@ func (d *differ) consentMarks(send []cell, before cellDigests, deleted bool) (ma
 	return marks
 }
 
-// imports reports whether an update follows from an operator's action, rather than from a changed row.
-func (d *differ) imports(send []cell, before *ledgerEntry) bool {
+// split separates the cells that follow from an operator's action from those of a new or changed row.
+func (d *differ) split(send []cell, before *ledgerEntry) (imported, live []cell) {
 	isNewRow := before == nil || before.hash == hashInDoubt
-	if d.options.Again || d.reloading || (d.shape.NewRows && isNewRow) {
-		return true
+	if d.options.Again || d.shape.Edited.All || (d.shape.NewRows && isNewRow) {
+		return send, nil
 	}
-	return before != nil && slices.ContainsFunc(send, func(c cell) bool {
-		was := before.cells.of(c.name)
-		return (was == neverSet || was == inDoubt) && slices.Contains(d.shape.NewNames, c.name) || slices.Contains(d.shape.Gone, c.name)
-	})
+	if before == nil {
+		return nil, send
+	}
+	for _, c := range send {
+		if d.shape.importsCell(c.name, before.cells) {
+			imported = append(imported, c)
+		} else {
+			live = append(live, c)
+		}
+	}
+	return imported, live
 }
 
 // usableCells returns a user's cells, or the reason why they cannot be sent.
@@ -218,13 +239,22 @@ func (d *differ) count(one change) {
 	}
 }
 
-// publish returns once the log has stored a batch.
+// publish returns once the log has stored a batch. The reloaded cells are stored first, so that a trigger reads them.
 func publish(ctx context.Context, to Publisher, batch []change) error {
+	if slices.ContainsFunc(batch, func(one change) bool { return one.reloaded != nil }) {
+		if err := publishEach(ctx, to, batch, func(one change) []byte { return one.reloaded }); err != nil {
+			return err
+		}
+	}
+	return publishEach(ctx, to, batch, func(one change) []byte { return one.payload })
+}
+
+func publishEach(ctx context.Context, to Publisher, batch []change, part func(change) []byte) error {
 	for _, one := range batch {
-		if one.payload == nil {
+		if part(one) == nil {
 			continue
 		}
-		if err := to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), one.payload); err != nil {
+		if err := to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), part(one)); err != nil {
 			return fmt.Errorf("%w: %w", ErrNotSent, err)
 		}
 	}

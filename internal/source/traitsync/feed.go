@@ -79,7 +79,7 @@ type Result struct {
 	Removed   int64 `json:"removed"`   // users whose traits were unset because their row is gone
 	Bad       int64 `json:"bad"`       // unusable rows and users
 	Orphans   int64 `json:"orphans"`   // keys of a list table that the main table lacks
-	// Imported counts the updates that fire no trigger: those of a first run, a new column, an edit or a resend.
+	// Imported counts the updates with values that fire no trigger: those of a first run, a new column, an edit or a resend.
 	Imported int64 `json:"imported,omitempty"`
 	// Unclaimed counts the users in Feed.Legacy that were not adopted, because they may be another source's.
 	Unclaimed int64 `json:"unclaimed,omitempty"`
@@ -144,7 +144,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err := r.checkingSizes(ctx, to, c.run); err != nil || options.Preview != nil {
 		return result, err
 	}
-	now.finish()
+	now.finish(&result)
 	now.LastRun = began
 	return result, l.setShape(now)
 }
@@ -165,8 +165,12 @@ func (r *reading) reshape(l *ledger, found shape) (shape, error) {
 		return found, err
 	}
 	now, err := before.next(found, r.options.Accept)
-	if err != nil || r.options.Preview != nil {
+	if err != nil {
 		return now, err
+	}
+	now.noteEdits(&before, &r.Feed)
+	if r.options.Preview != nil {
+		return now, nil
 	}
 	if err := l.setShape(now); err != nil || !adopted.whole {
 		return now, err

@@ -99,6 +99,7 @@ func TestStoredSyncImports(t *testing.T) {
 	expect("an edit that only selects other users", "user,plan\na,3\nb,1\nc,1\nd,1\n", syncs.RunOptions{}, "a d*")
 
 	const retyped = "user,plan\na,30\nb,10\nd,1\ne,1\n"
+	s.job.Spec = bytes.Replace(s.job.Spec, []byte(`"key"`), []byte(`"encoding":"windows-1252","key"`), 1)
 	s.job.Version, s.job.Reloaded, l.dies = 3, 3, 0
 	expect("the run after an edit of the values, killed", retyped, syncs.RunOptions{}, "")
 	s.job.Version = 4
@@ -150,7 +151,7 @@ func TestGrantsThatMayBeOldAreMarked(t *testing.T) {
 	}
 	before := ledgerEntry{cells: cellDigests{cellsFormat}.with("resent", inDoubt).with("back", cleared).with("changed", digestMin)}
 	d := differ{reading: &reading{}, shape: &shape{LastRun: time.UnixMilli(5)}}
-	if got, want := string(d.update([]byte("u"), cells, &before, false).payload), `"changedAfter":5,"initial":["first","resent","back","refused","ads"],`; !strings.Contains(got, want) {
+	if got, want := string(d.update([]byte("u"), cells, &before, false).payload), `"changedAfter":5,"initial":["first","resent","back","refused","ads","rows"],`; !strings.Contains(got, want) {
 		t.Errorf("got %s, want it with %s", got, want)
 	}
 	for deleted, want := range map[bool]string{false: `"changedAfter":5,`, true: `"initial":["changed"],`} {

@@ -65,8 +65,9 @@ func (d *differ) withdrawals(p *userRows, before *ledgerEntry, fault error) (one
 	if len(send) == 0 {
 		return one, false
 	}
-	marks := append(d.consentMarks(send, known, false), `,"tooLarge":true`...)
-	one.payload = message(p.key, send, d.dated, d.imports(send, before), marks)
+	marks := append(d.marks(send, known, false), `,"tooLarge":true`...)
+	imported, _ := d.split(send, before)
+	one.payload = message(p.key, send, d.dated, len(imported) > 0, marks)
 	return one, len(one.payload) <= usher.MessageMax
 }
 

@@ -155,7 +155,8 @@ func (c *pagedComparison) keep(key []byte, s ledgerEntry) error {
 
 func (c *pagedComparison) change(ctx context.Context, one change) error {
 	c.batch = append(c.batch, one)
-	if c.bytes += len(one.payload); len(c.batch) < batchMax && c.bytes < batchBytes {
+	c.bytes += len(one.reloaded) + len(one.payload)
+	if len(c.batch) < batchMax && c.bytes < batchBytes {
 		return nil
 	}
 	return c.send(ctx)
@@ -178,7 +179,7 @@ func (c *pagedComparison) send(ctx context.Context) error {
 	}
 	for i := range c.batch {
 		if one := &c.batch[i]; one.payload != nil && c.store.blocked.Has(membership.UserKey(one.key)) {
-			one.payload, one.settled = nil, ledgerEntry{hash: hashUnset}
+			one.reloaded, one.payload, one.settled = nil, nil, ledgerEntry{hash: hashUnset}
 			c.result.Unchanged++
 		}
 	}

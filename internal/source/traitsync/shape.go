@@ -41,6 +41,11 @@ type shape struct {
 	// run has read. Their values are sent as imported, also when an interrupted run resumes.
 	NewRows  bool     `json:"newRows,omitempty"`
 	NewNames []string `json:"newNames,omitempty"`
+	// Mapping is that of the last run that began. Release 0.8.0 drops it and the next two fields, so they are never stale.
+	Mapping *mapping `json:"mapping,omitempty"`
+	Edited  edited   `json:"edited,omitzero"`
+	// Skipped is set if the last finished full run, or a later one, had bad rows.
+	Skipped bool `json:"skipped,omitempty"`
 }
 
 // paths returns the names of the traits, and the columns of the lists as LIST.COLUMN.
@@ -55,7 +60,10 @@ func (s shape) paths() []string {
 }
 
 // finish records that a full run has sent everything.
-func (s *shape) finish() { s.Gone, s.NewRows, s.NewNames = nil, false, nil }
+func (s *shape) finish(result *Result) {
+	s.Gone, s.NewRows, s.NewNames = nil, false, nil
+	s.Edited, s.Skipped = edited{}, result.Bad > 0
+}
 
 const shapeFormat = 2
 

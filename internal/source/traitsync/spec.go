@@ -17,6 +17,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/source"
@@ -83,8 +85,7 @@ func (c *column) MarshalJSON() ([]byte, error) {
 func Resource() control.Kind {
 	kind := resourceKind(true)
 	kind.Reloads = readsDifferently
-	kind.ReloadEffect = "after this edit its next run is imported as a whole: it fires no trigger of any kind, " +
-		"also for rows that have really changed, and undoes no withdrawal"
+	kind.ReloadEffect = reloadEffect
 	return kind
 }
 
@@ -133,8 +134,20 @@ func resourceKind(needsKey bool) control.Kind {
 		if s.Entity != "" {
 			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
 		}
+		for _, table := range tablesOf(canonical) {
+			if slices.ContainsFunc(slices.Collect(maps.Values(table.Types)), textlist.IsType) {
+				parsed.CheckLevel = checkListLevel
+			}
+		}
 		return parsed, err
 	}}
+}
+
+func checkListLevel(at level.Level) error {
+	if at.HasListColumns() {
+		return nil
+	}
+	return at.Refuse("a column type that splits a list")
 }
 
 func (s *spec) supply() *control.Supply {
@@ -328,7 +341,7 @@ func (t *storedTable) check(needsKey bool) *fieldError {
 		}
 		named[c.As] = c.Name
 	}
-	for field, probe := range map[string]source.Table{"types": {Types: t.Types}, "format": {Format: t.Format}, "encoding": {Encoding: t.Encoding}} {
+	for field, probe := range map[string]source.Table{"types": {Key: t.Key, Types: t.Types}, "format": {Format: t.Format}, "encoding": {Encoding: t.Encoding}} {
 		probe.From = "-"
 		probe.Stdin = strings.NewReader("")
 		if _, err := source.Open(probe); err != nil {

@@ -135,14 +135,14 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 		return err
 	}
 	comparison := newPagedComparison(in, r.store, r.to)
-	comparison.reloading = head.Version < r.job.Reloaded
 	if err := in.checkingSizes(ctx, r.to, comparison.run); err != nil {
 		return err
 	}
 	if !in.partial {
-		head.Shape.finish()
+		head.Shape.finish(&result)
 		head.Version, head.LastFull = r.job.Version, mark.began
 	}
+	head.Shape.Skipped = head.Shape.Skipped || result.Bad > 0
 	head.Shape.LastRun = mark.began
 	head.Watermark = mark.highest.String()
 	return r.store.saveHead(ctx)
@@ -175,6 +175,7 @@ func (r *storedRun) reshape(in *reading, found shape) error {
 		if in.result.Rows > 0 && !slices.Equal(found.Names, head.Shape.Names) {
 			return errColumnsChanged
 		}
+		head.Shape.Mapping = in.mapping() // the last full run had this document, but may not have recorded it
 		return nil
 	}
 	err := in.survey(found)
@@ -187,6 +188,11 @@ func (r *storedRun) reshape(in *reading, found shape) error {
 	}
 	if err != nil {
 		return err
+	}
+	found.noteEdits(&head.Shape, &in.Feed)
+	onlyColumnsDiffer := head.Shape.Mapping != nil && head.Shape.Mapping.Settings == found.Mapping.Settings
+	if head.Version < r.job.Reloaded && !onlyColumnsDiffer {
+		found.Edited.All = true
 	}
 	selection := r.spec.selection()
 	found.NewRows = found.NewRows || head.Selection != "" && head.Selection != selection

@@ -1966,6 +1966,8 @@ export interface components {
             recreated?: components["schemas"]["ControlItem"][];
             /** @description Other definitions refer to the audiences in stops. */
             referred?: boolean;
+            /** @description The syncs whose next run is imported as a whole. */
+            reloaded?: components["schemas"]["ControlItem"][];
             /**
              * Format: int64
              * @description The newest revision of the definitions.

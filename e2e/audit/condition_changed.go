@@ -4,6 +4,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -24,7 +25,7 @@ func (k *keyAudit) noteChanges(before *history, message *entry) {
 		}
 		was, now := before.trait(c.Path), k.trait(c.Path)
 		differs := !sameValue(was, now, c.From.IgnoreCase || c.To.IgnoreCase)
-		isChange := differs && message != nil && message.tellsOfChange(before, c.Path)
+		isChange := differs && message != nil && k.tellsOfChange(message, before, c.Path)
 		arrives := holds(now, &c.To, k.now)
 		switch {
 		case isChange && arrives && holds(was, &c.From, k.now):
@@ -36,12 +37,15 @@ func (k *keyAudit) noteChanges(before *history, message *entry) {
 }
 
 // tellsOfChange reports whether a message that gives a path another value says that it has just changed.
-func (e *entry) tellsOfChange(before *history, path string) bool {
+func (k *keyAudit) tellsOfChange(e *entry, before *history, path string) bool {
 	if e.loaded || e.at-e.o > importedAfter {
 		return false
 	}
 	if before.trait(path) == missing {
-		return len(before.setBy) > 0
+		root, _, _ := strings.Cut(path, ".")
+		marked := slices.Contains(e.initial, any(path)) || slices.Contains(e.initial, any(root))
+		followsEvent := e.update && k.rules.owned && len(before.events) > 0
+		return len(before.setBy) > 0 || (k.level().CountsFirstTraits() && (marked || followsEvent))
 	}
 	return e.public || before.standingAt(path) == 2
 }

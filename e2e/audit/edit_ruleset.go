@@ -15,6 +15,7 @@ type ruleSet struct {
 	seq        uint64      // of the message that activated it; 0 for the first
 	at         int64
 	scope      string // the entity, or "" for users
+	owned      bool   // that entity has owners
 	undeclared bool   // this revision lacks that entity
 	createdBy  []string
 	firstOrder int                           // order of the first transition that it causes

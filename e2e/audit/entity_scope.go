@@ -107,7 +107,7 @@ func (tl *timeline) addScopedRules(m *Message) error {
 		rules.scope, rules.undeclared = name, !tl.declares(rules.revision, name)
 		for _, entity := range entitiesOf(tl.cfg.Revisions[rules.revision]) {
 			if entity.Name == name {
-				rules.createdBy = entity.CreatedBy
+				rules.createdBy, rules.owned = entity.CreatedBy, entity.Owned
 			}
 		}
 		if rules.plan.fresh != nil {

@@ -1,6 +1,9 @@
 package generate
 
-import "github.com/usher-audiences/usher/rules/audience"
+import (
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // changed draws a condition on the changes of a trait. Its from and to are mostly wide, so that many updates match.
 func (d *generator) changed() audience.Condition {
@@ -34,4 +37,21 @@ func (a *Audiences) editChanged(c *audience.Changed) audience.Condition {
 		edited.To = a.changedSide(c.Path)
 	}
 	return &edited
+}
+
+// WithFirstTraits sends the entities more trait updates, and adds audiences that show whether their first is a change.
+func (e *Entities) WithFirstTraits(on bool) *Entities {
+	e.firstTraits, e.direct.ManyTraits = on, on
+	return e
+}
+
+// firstValues returns an audience of the keys that have just got one of the usual traits.
+func (s *scope) firstValues() audience.Versioned {
+	when := &audience.Group{Kind: audience.Any}
+	for _, path := range []string{"plan", "age", "tags", "vip", "address.city"} {
+		when.Of = append(when.Of, &audience.Changed{
+			Path: path, From: compare(path, audience.OpExists, false), To: compare(path, audience.OpExists, true), Within: minute,
+		})
+	}
+	return audience.Versioned{Version: 1, Definition: &audience.Definition{Audience: membership.AudienceKey(s.Name + "-first"), When: when}}
 }

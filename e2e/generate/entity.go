@@ -27,6 +27,8 @@ type Entities struct {
 	scopes []*scope
 	values *Values // of one scope, or nil
 	direct *Traffic
+	// firstTraits gives each entity an audience of first values.
+	firstTraits bool
 }
 
 // scope is one entity and its audiences.
@@ -77,6 +79,9 @@ func (e *Entities) Extend(revision uint64, defs []audience.Versioned) []audience
 		}
 		entity, scoped := s.Entity, append(slices.Clip(s.defs), s.probe())
 		out = append(out, audience.Versioned{Version: s.version, Definition: &audience.Definition{Audience: audience.EntityKey(s.Name), Entity: &entity}})
+		if e.firstTraits {
+			scoped = append(scoped, s.firstValues())
+		}
 		if e.values != nil && e.values.editor.scope == s.Name {
 			scoped = e.values.Extend(revision, scoped)
 		}

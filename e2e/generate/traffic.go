@@ -113,6 +113,9 @@ func (t *Traffic) Next(now int64) Message {
 		if now%3 == 0 && !t.SignIns && !t.Merged { // the auditor does not follow imports through merges
 			doc["imported"] = true
 		}
+		if t.ManyTraits && t.chance(40) { // as a sync marks its first cells
+			doc["initial"] = []string{"plan", "tags", "address", "vip"}
+		}
 		fault := t.stamp(doc, now)
 		t.number(doc, "userId", "anonymousId")
 		m := t.encode(user, subject.KindTraits, doc)

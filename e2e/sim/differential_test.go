@@ -97,7 +97,7 @@ func drawCase(seed uint64, language generate.Language, later int64, entities boo
 		traffic.Spread = generate.Aligned
 	}
 	if entities { // all messages are valid, so that a sender knows which ones count
-		c.entities = generate.New(seed, 59).Entities(c.now, seed%2 == 0)
+		c.entities = generate.New(seed, 59).Entities(c.now, seed%2 == 0).WithFirstTraits(language == generate.Changing)
 		traffic.Entities, traffic.Malformed = c.entities, 0
 	}
 	revision, defs := audiences.Grow(1 + source.IntN(8))

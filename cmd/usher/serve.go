@@ -314,7 +314,7 @@ func (s *server) banner(ctx context.Context) {
 		s.term.say("  anonymous  visitors expire after %v without a message", forgetAnonymous)
 	}
 	if forgetBlank > 0 && (forgetAnonymous == 0 || forgetBlank < forgetAnonymous) {
-		s.term.say("  blank      visitors, whose state no definition can use, expire after %v", forgetBlank)
+		s.term.say("  blank      anonymous visitors expire after %v if nothing that they did matters to a rule", forgetBlank)
 	}
 	if audiences == 0 {
 		s.term.say("  audiences  none yet: `usher apply FILE` adds some")

@@ -93,8 +93,8 @@
     <p class="quiet">
       {#if report.from}
         From {time(report.from)}, {report.lift?.started ? 'when the measurement began' : 'the oldest stored entry'}, to
-        {time(report.to)}. Each {noun} counts once, where their message came furthest, also with an earlier entry that had
-        not ended; erased ones are left out.
+        {time(report.to)}. Each {noun} counts once: if one message was skipped and another was delivered, that counts as delivered.
+        Those who entered before this period count too, if they were still members at its start. Erased ones are left out.
       {:else}
         No entry is stored as of {time(report.to)}.
       {/if}

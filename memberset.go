@@ -26,8 +26,8 @@ type MemberSet struct {
 // caller must call.
 //
 // The notice of an erasure can be lost, so the set is loaded again after a reconnection, and every hour. It keeps
-// answering meanwhile, and needs twice its memory. If the credentials may not subscribe to those notices, the error
-// wraps [nats.ErrPermissionViolation].
+// answering meanwhile, and needs more than twice its memory. If the credentials may not subscribe to those notices,
+// the error wraps [nats.ErrPermissionViolation].
 func (c *Client) MemberSet(ctx context.Context, audience AudienceKey) (*MemberSet, error) {
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("member set of %q: %w", audience, ErrAudience)

@@ -74,6 +74,7 @@ func TestAnyLanguage(t *testing.T) {
 			testWorker(t, i, l)
 			if l.signIn != nil {
 				testWorkerLeaves(t, l)
+				testWorkerFromMembers(t, l)
 			}
 		})
 	}
@@ -92,6 +93,22 @@ func testWorker(t *testing.T, i *ushertest.Installation, l language) {
 	}
 	cause(t, i, usher.Exited, "flo")
 	worker.expectAndKill(t, cause(t, i, usher.Entered, "flo"))
+}
+
+// testWorkerFromMembers checks that the guide's second group gives a worker the members, and then their changes.
+func testWorkerFromMembers(t *testing.T, l language) {
+	t.Helper()
+	i := ushertest.Start(t)
+	i.Apply(bigCart)
+	cause(t, i, usher.Entered, "former")
+	cause(t, i, usher.Exited, "former")
+	member := cause(t, i, usher.Entered, "jo")
+	i.Apply(guideBlock(t, "yaml", 1))
+	worker := startConsumer(t, l.command(t, i, workerProgram, "mailer", "cart-list"))
+	if !worker.lines.Scan() || worker.lines.Text() != member {
+		t.Fatalf("the worker printed %q, want %q", worker.lines.Text(), member)
+	}
+	worker.expectAndKill(t, cause(t, i, usher.Exited, "jo"))
 }
 
 // testWorkerLeaves checks that a waiting worker withdraws its request on SIGTERM. The node would otherwise send it

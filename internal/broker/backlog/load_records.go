@@ -3,6 +3,7 @@ package backlog
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -33,7 +34,8 @@ const (
 func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool, err error) {
 	history, files := r.consumer.pending, r.layout.filesFrom(0)
 	onePull := history <= PullMax && r.layout.isShort(0)
-	if onePull || min(history, r.opened.State.NumSubjects) > listedMax || !r.store.permitted(ctx) {
+	var pace pacer
+	if onePull || min(history, r.opened.State.NumSubjects) > listedMax || !pace.start(ctx, r.store) {
 		return false, nil
 	}
 	records, err := r.listRecords(ctx)
@@ -41,10 +43,17 @@ func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool,
 	if err != nil || count > history/messagesPerRead+files*readsPerFile {
 		return false, err
 	}
+	// Processes that start together share each file if they read in the same order. It is a shuffled one, so that the
+	// first reads show how scattered the records are.
+	slices.Sort(records)
+	rand.New(rand.NewPCG(0, 0)).Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	used := map[uint64]bool{} // by file
 	for window := 1; len(records) > 0; {
 		if count > files && len(used) > cachedFilesMax {
 			return false, nil
+		}
+		if err := pace.wait(ctx); err != nil {
+			return false, err
 		}
 		batch := records[:min(window, len(records))]
 		records = records[len(batch):]
@@ -61,9 +70,7 @@ func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool,
 		window = min(2*window, readsMax)
 		if len(used) > usedBefore {
 			window = 1
-			if err := pauseAfter(ctx, began); err != nil {
-				return false, err
-			}
+			pace.finished(began)
 		}
 	}
 	r.seek(r.layout.last)

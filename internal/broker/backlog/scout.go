@@ -40,6 +40,7 @@ const (
 type Scout struct {
 	store   store
 	filters []string
+	pacer   pacer
 	survey  *survey // nil if nothing is known
 }
 
@@ -113,7 +114,7 @@ func (s *Scout) refresh(ctx context.Context, next uint64) error {
 
 func (s *Scout) begin(ctx context.Context, l layout, next uint64) {
 	s.survey = &survey{layout: l, renewed: time.Now(), reconnects: s.store.reconnects(), from: next}
-	s.survey.complete = len(s.filters) == 0 || l.isShort(next) || !s.store.permitted(ctx)
+	s.survey.complete = len(s.filters) == 0 || l.isShort(next) || !s.pacer.start(ctx, s.store)
 }
 
 // sample reads random messages after a sequence, file by file, and reports whether those files can fill a pull.
@@ -199,12 +200,11 @@ func (s *Scout) indexSome(ctx context.Context, seq uint64) (uint64, error) {
 
 // getAll sends the queries for one file together, so that a distant client needs one round trip for it.
 func (s *Scout) getAll(ctx context.Context, count uint64, query func(i uint64) leader.Query) ([]*leader.Message, error) {
-	began := time.Now()
-	messages, err := parallel.Map(int(count), int(count), func(i int) (*leader.Message, error) {
-		return s.store.get(ctx, query(uint64(i)))
-	})
-	if err != nil {
+	if err := s.pacer.wait(ctx); err != nil {
 		return nil, err
 	}
-	return messages, pauseAfter(ctx, began)
+	defer s.pacer.finished(time.Now())
+	return parallel.Map(int(count), int(count), func(i int) (*leader.Message, error) {
+		return s.store.get(ctx, query(uint64(i)))
+	})
 }

@@ -129,7 +129,7 @@ func TestScoutRenewsIndexesDuringALongPass(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s := newModel(every(50_000))
-		m.readTime = 500 * time.Millisecond
+		m.readTime = 150 * time.Millisecond
 		testutil.Must(t, s.Clear(t.Context(), 0))
 		if got := m.search(1, modelLast); got > 1 {
 			t.Errorf("got %d files without an index, want at most 1", got)
@@ -174,6 +174,22 @@ func TestScoutPausesOnlyAfterSlowReads(t *testing.T) {
 			paused := time.Since(began) - time.Duration(len(m.used))*readTime
 			if (paused > 0) != wantPauses {
 				t.Errorf("reads of %v: got pauses of %v, want any: %t", readTime, paused, wantPauses)
+			}
+		})
+	}
+}
+
+func TestPausesGrowWithContentionButNotWithDistance(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for took, want := range map[time.Duration]time.Duration{50 * ms: 0, 70 * ms: 10 * ms, 170 * ms: 360 * ms, 4000 * ms: pauseMax} {
+		synctest.Test(t, func(t *testing.T) {
+			p := pacer{roundTrip: 50 * ms}
+			now := time.Now()
+			p.finished(now.Add(-took))
+			testutil.Must(t, p.wait(t.Context()))
+			if got := time.Since(now); got != want {
+				t.Errorf("after %v: got %v, want %v", took, got, want)
 			}
 		})
 	}

@@ -20,6 +20,9 @@ const (
 	shortFiles = 2
 	// slowRead is the time above which a request has probably read a file.
 	slowRead = 2 * time.Millisecond
+	// evenRead is the time of a read that is followed by an equal pause.
+	evenRead = 40 * time.Millisecond
+	pauseMax = time.Second
 	// requestTimeout bounds one request.
 	requestTimeout = 5 * time.Second
 )
@@ -90,13 +93,36 @@ func (l layout) isShort(seq uint64) bool {
 	return l.bytes <= shortFiles*fileBytes || l.filesFrom(seq) < shortFiles
 }
 
-// pauseAfter lets the server store the transitions that have queued up behind a slow read.
-func pauseAfter(ctx context.Context, began time.Time) error {
-	took := time.Since(began)
-	if took < slowRead {
-		return ctx.Err()
+// pacer leaves the server time to store the transitions that queue up behind a slow read. Between two reads that follow
+// each other directly, it stores only one.
+type pacer struct {
+	roundTrip time.Duration // the part of a read's time that is the network's
+	next      time.Time
+}
+
+// start measures the round trip, by asking whether single reads are permitted.
+func (p *pacer) start(ctx context.Context, s store) (permitted bool) {
+	began := time.Now()
+	permitted = s.permitted(ctx)
+	p.roundTrip = time.Since(began)
+	return permitted
+}
+
+// finished notes a read. The pause grows with the square of its time, because a slower one has waited for other
+// processes' reads, and all of them together must leave gaps: 10 ms after 20 ms, but 360 ms after 120 ms.
+func (p *pacer) finished(began time.Time) {
+	if took := time.Since(began) - p.roundTrip; took >= slowRead {
+		pause := time.Duration(float64(took) * float64(took) / float64(evenRead))
+		p.next = time.Now().Add(min(pause, pauseMax))
 	}
-	return retry.Sleep(ctx, took/4)
+}
+
+// wait returns when the next read may begin.
+func (p *pacer) wait(ctx context.Context) error {
+	if pause := time.Until(p.next); pause > 0 {
+		_ = retry.Sleep(ctx, pause) // callers expect the context's error, not its cause
+	}
+	return ctx.Err()
 }
 
 // matches reports whether a record's subject matches a filter with at most one wildcard.

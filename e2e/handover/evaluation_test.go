@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -49,7 +50,7 @@ func TestOtherEvaluation(t *testing.T) {
 	stop := l.flow()
 	theirs := fmt.Sprintf("node \"a\" has %d;", rules.EvaluationVersion)
 	refused(s, theirs, serve...)
-	refused(s, fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion), "apply", s.folder, "--user", "operator", "--password", "operator")
+	refused(s, fmt.Sprintf("the installation has evaluation %d,", level.Newest), "apply", s.folder, "--user", "operator", "--password", "operator")
 	if after := s.await(nil); !slices.Equal(after, before) {
 		t.Errorf("owners: got %v, want as before %v", after, before)
 	}

@@ -45,13 +45,13 @@ func seedFromBin(binary string) {
 	}
 }
 
-// BuildNextEvaluation builds the usher of the repository at root with the next evaluation version, in which an
+// BuildNextEvaluation builds the usher of the repository at root with an evaluation version above every level, in which an
 // `any` with several members needs two true ones, as in generate.Stricter. An edit of package rules recompiles
 // most of the program, so all tests share this one through the build cache.
 func BuildNextEvaluation(root string) (string, error) {
 	const version, need = "const EvaluationVersion = ", "t.need = len(cond.Of)\n"
 	return BuildEdited(root+"/cmd/usher",
-		Edit{File: root + "/rules/compile_ruleset.go", Old: version, New: version + "1 + "},
+		Edit{File: root + "/rules/compile_ruleset.go", Old: version, New: version + "int(level.Newest) + 1 // "},
 		Edit{File: root + "/rules/compile.go", Old: need, New: need + "case audience.Any:\nt.need = min(2, len(cond.Of))\n"})
 }
 

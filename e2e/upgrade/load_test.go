@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/e2e/stored"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -176,7 +177,7 @@ func TestUnderLoad(t *testing.T) {
 	await(2000) // users for the upgrade
 	waiting.Stop(t)
 	c.refused(c.serve(next, "new", "--wait", "1s"), fmt.Sprintf("node %q has %d;", "old", rules.EvaluationVersion))
-	c.refused(c.run(next, "apply", "operator", c.folder), fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion))
+	c.refused(c.run(next, "apply", "operator", c.folder), fmt.Sprintf("the installation has evaluation %d,", level.Newest))
 	if strings.Contains(old.Err.String(), "partition saved and released") {
 		t.Errorf("partitions were handed over to it:\n%s", old.Err)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/rules"
 )
 
 // TestStoredData has each release write a data directory and a backup, and
@@ -54,7 +54,7 @@ func testStoredData(t *testing.T, r *release) {
 }
 
 // TestRollBackUpgrade follows docs/upgrade.md on external servers: this build takes
-// over and then restores the release's backup, and the release continues from it.
+// over, finalizes and then restores the release's backup, and the release continues from it.
 func TestRollBackUpgrade(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, testRollBackUpgrade)
@@ -74,9 +74,10 @@ func testRollBackUpgrade(t *testing.T, r *release) {
 	n.run(t, "publish", "late", `{"event": "Viewed"}`)
 	awaitMembers(t, connect(t, n), "viewer", "halfway late leaver merged")
 	n.run(t, "forget", "erased")
+	n.run(t, "finalize", "--yes")
 	n.stop(t)
 	if r == latest {
-		wantReleaseRefuses(t, r, c, fmt.Sprint("evaluation ", rules.EvaluationVersion))
+		wantReleaseRefuses(t, r, c, fmt.Sprint("evaluation ", level.Newest))
 	}
 
 	run(t, current, asNode(c, "restore", backup, "--replace")...)

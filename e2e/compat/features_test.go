@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
 )
 
 const (
@@ -44,13 +45,13 @@ func testStoredFeatures(t *testing.T, r *release) {
 	old.stop(t)
 
 	// The subtests share the receiver and the sync's source, so they take turns.
-	t.Run("data directory", func(t *testing.T) { f.verify(t, data, false) })
+	t.Run("data directory", func(t *testing.T) { f.verify(t, current, data, false) })
 	t.Run("backup", func(t *testing.T) {
 		restored := t.TempDir()
 		run(t, current, "restore", backup, "--data", restored)
-		f.verify(t, restored, true)
+		f.verify(t, current, restored, true)
 	})
-	t.Run("before the first start", func(t *testing.T) { f.verifySnapshots(t, backup) })
+	t.Run("before the first start", func(t *testing.T) { f.verifySnapshots(t, r, backup) })
 }
 
 // features is an installation's surroundings, and the data that the release stored and reported.
@@ -218,10 +219,10 @@ func export(t *testing.T, n *node) (rows []string) {
 	return rows
 }
 
-// verify starts this build on the data that populate stored, and continues each feature.
-func (f *features) verify(t *testing.T, data string, restored bool) {
+// verify starts a build on the data that populate stored, and continues each feature.
+func (f *features) verify(t *testing.T, build artifact, data string, restored bool) {
 	f.receiver.acceptAll()
-	n := f.serve(t, current, data)
+	n := f.serve(t, build, data)
 	defer n.stop(t)
 	if got := export(t, n); !slices.Equal(got, f.exports) {
 		t.Errorf("exports:\n%s\nwant:\n%s", got, f.exports)
@@ -264,8 +265,8 @@ func (f *features) verify(t *testing.T, data string, restored bool) {
 }
 
 // verifySnapshots reads snapshots that no node has upgraded: a lift report is right, and a
-// preview is refused.
-func (f *features) verifySnapshots(t *testing.T, backup string) {
+// preview of an older evaluation is refused.
+func (f *features) verifySnapshots(t *testing.T, r *release, backup string) {
 	c := servers.Start(t, servers.Config{Partitions: 2})
 	run(t, current, asNode(c, "restore", backup)...)
 	idle := &node{usher: current, nats: c.URL(), login: []string{"--user", "usher", "--password", "usher"}}
@@ -273,7 +274,12 @@ func (f *features) verifySnapshots(t *testing.T, backup string) {
 		t.Error(lost)
 	}
 	writeFile(t, f.path("edit.yaml"), "audience: repeat-buyer\nwhen: {event: Ordered, count: 1, within: 30d}\n")
-	preview := start(t, current, asNode(c, "apply", f.path("edit.yaml"), "--dry-run")...)
+	dryRun := asNode(c, "apply", f.path("edit.yaml"), "--dry-run")
+	if r.evaluation == rules.EvaluationVersion {
+		run(t, current, dryRun...)
+		return
+	}
+	preview := start(t, current, dryRun...)
 	if code := preview.End(t); code != 1 || !strings.Contains(preview.Err.String(), bus.ErrEvaluation.Error()) {
 		t.Errorf("preview: exit code %d, want 1 and %v\n%s", code, bus.ErrEvaluation, preview.Err)
 	}

@@ -34,7 +34,7 @@ var scratch string
 var releases = flag.String("releases", "latest", "the releases to test against: latest or all")
 
 // olderBuildTests matches the tests that have to build an older release, or an unsupported nats-server.
-const olderBuildTests = "^TestMigrate|^TestShardMigration|^TestUpgradeConvertsPauses|^TestUnsupportedNATS"
+const olderBuildTests = "^TestMigrate|^TestShardMigration|^TestUpgradeConvertsPauses|^TestUpgradeAddsDetails|^TestUnsupportedNATS"
 
 // selectTests applies -releases to those tests.
 func selectTests() error {
@@ -92,7 +92,8 @@ var (
 	release19 = newRelease("08352d8f", 19)
 	release20 = newRelease("22e106ff", 20)
 	release21 = newRelease("ea102a17", 21)
-	latest    = release21
+	release22 = newRelease(program.LastRelease, 22)
+	latest    = release22
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -115,7 +116,7 @@ func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *rele
 	t.Helper()
 	selected := []*release{latest}
 	if *releases == "all" {
-		selected = []*release{release15, release16, release17, release18, release19, release20, release21}
+		selected = []*release{release15, release16, release17, release18, release19, release20, release21, release22}
 	}
 	eachOf(t, slices.DeleteFunc(selected, func(r *release) bool { return r.evaluation < oldest.evaluation }), test)
 }

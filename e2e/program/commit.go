@@ -5,7 +5,27 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
+
+// LastRelease is the commit of 0.8.0, beside whose nodes this build must run.
+const LastRelease = "059ec863"
+
+// Released returns the usher of a commit of the repository at root. It is built once, and kept in the bin
+// directory, where `make compat` shares it.
+func Released(t testing.TB, root, commit string) string {
+	t.Helper()
+	binary, err := filepath.Abs(filepath.Join(root, "bin", "usher-"+commit))
+	testutil.Must(t, err)
+	if _, err := os.Stat(binary); err != nil {
+		source := t.TempDir()
+		testutil.Must(t, CheckOut(root, commit, source))
+		testutil.Must(t, BuildSource(source, binary))
+	}
+	return binary
+}
 
 // CheckOut writes the source of a commit of the repository at root into dir, which it creates if need be.
 func CheckOut(root, commit, dir string) error {

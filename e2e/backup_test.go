@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -26,14 +24,7 @@ import (
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(20_000, uint64(time.Now().UnixNano()))
-	t.Logf("seed %d", plan.seed)
-	site := func(data string) *killing {
-		return &killing{
-			t: t, plan: plan, load: newKillLoad(t, plan, ""), random: rand.New(rand.NewPCG(plan.seed, 1)),
-			address: testnet.FreeAddress(t), data: data, recovery: time.Second,
-		}
-	}
-	k := site(t.TempDir())
+	k := newKilling(t, plan, madeUpShop(plan))
 	k.start()
 	k.awaitReady()
 	publishing := make(chan error, 1)
@@ -55,14 +46,15 @@ func TestBackup(t *testing.T) {
 	}
 	k.node.Kill(t)
 
-	restored := site(filepath.Join(t.TempDir(), "restored"))
+	plan.transitions, plan.byTime = plan.transitions/4, plan.byTime/4
+	restored := newKilling(t, plan, madeUpShop(plan))
+	restored.data = filepath.Join(restored.data, "restored")
 	mustRun(t, "restore", "--data", restored.data, file)
 	restored.start()
 	restored.awaitReady()
 	restored.awaitQuiet()
 	restored.node.Stop(t)
-	plan.transitions, plan.byTime = plan.transitions/4, plan.byTime/4
-	auditKill(t, plan, restored.data)
+	restored.audit()
 }
 
 // awaitMerges lets the load advance slowly until identity merges have caused n transitions. A node that lags behind

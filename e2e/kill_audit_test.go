@@ -7,28 +7,39 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/e2e/stored"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// auditKill audits the data directory of a stopped node.
-func auditKill(t *testing.T, plan killPlan, data string) *stored.Report {
+// open serves the data directory of the stopped node until done is called.
+func (k *killing) open() (conn *bus.Conn, done func()) {
+	t := k.t
 	t.Helper()
-	server, err := embedded.Start(embedded.Config{Data: data, Partitions: plan.partitions})
+	server, err := embedded.Start(embedded.Config{Data: k.data, Partitions: k.plan.partitions})
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
+	conn, err = bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	return conn, func() {
 		conn.Close()
 		if err := server.Shutdown(); err != nil {
 			t.Error(err)
 		}
-	})
+	}
+}
+
+// audit audits the data directory of the stopped node.
+func (k *killing) audit() *stored.Report {
+	t, plan := k.t, k.plan
+	conn, done := k.open()
+	defer done()
+	revisions, levels := allRevisions(t, conn)
 	report, err := stored.Judge(t.Context(), conn.NATS(), stored.Installation{
-		Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()), Revisions: allRevisions(t, conn),
+		Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()),
+		Revisions: revisions, Levels: levels, Purged: k.purged,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -50,22 +61,24 @@ func auditKill(t *testing.T, plan killPlan, data string) *stored.Report {
 	return report
 }
 
-// allRevisions returns the definitions of every revision.
-func allRevisions(t *testing.T, conn *bus.Conn) map[uint64][]audience.Versioned {
+// allRevisions returns the definitions and the level of every revision.
+func allRevisions(t *testing.T, conn *bus.Conn) (map[uint64][]audience.Versioned, map[uint64]level.Level) {
 	t.Helper()
 	newest, err := conn.Definitions().Newest(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := make(map[uint64][]audience.Versioned)
-	for revision := uint64(1); revision <= newest; revision++ {
+	levels := make(map[uint64]level.Level)
+	for revision := uint64(0); revision <= newest; revision++ {
 		manifest, definitions, err := conn.Definitions().Revision(t.Context(), revision)
 		if err != nil {
 			t.Fatal(err)
 		}
+		levels[revision] = manifest.Level()
 		for i, d := range definitions {
 			all[revision] = append(all[revision], audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
 		}
 	}
-	return all
+	return all, levels
 }

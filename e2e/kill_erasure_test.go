@@ -106,10 +106,9 @@ func (k *killing) lowerRecordLimit(nc *nats.Conn) {
 	testutil.Must(k.t, err)
 }
 
-// forget runs an erasure to its end. It reads whole logs while the node recovers, so it has the long timeout.
+// forget runs an erasure to its end.
 func (k *killing) forget(args []string) {
-	began, command := time.Now(), start(k.t, args...)
-	command.Timeout = killTimeout
+	began, command := time.Now(), k.command(args...)
 	if code := command.End(k.t); code != 0 {
 		k.t.Fatalf("usher forget: exit code %d\n%s%s", code, command.Out, command.Err)
 	}
@@ -126,7 +125,7 @@ func orderOf(key, mark string) string {
 
 // interrupt kills the node at a random moment of a command, and starts it again.
 func (k *killing) interrupt(args []string) {
-	command := start(k.t, args...)
+	command := k.command(args...)
 	select {
 	case <-command.Ended:
 	case <-time.After(time.Duration(k.random.Int64N(int64(400 * time.Millisecond)))):

@@ -26,8 +26,9 @@ import (
 
 // killEvent is one event as it is published.
 type killEvent struct {
-	key     usher.UserKey
-	payload []byte
+	key      usher.UserKey
+	payload  []byte
+	isUpdate bool // of traits
 }
 
 // killLoad is the events of a kill test: a base of a few thousand, cloned under fresh keys and ids. The
@@ -121,16 +122,20 @@ const (
 
 // template is one event of the base, with marks where clones differ.
 type template struct {
-	key  string
-	text string
+	key      string
+	text     string
+	isUpdate bool // of traits
 }
 
-func newKillLoad(t *testing.T, plan killPlan, shop string) *killLoad {
+func killShopEvents(t *testing.T, plan killPlan) []template {
 	t.Helper()
-	base := madeUpShop(plan)
-	if shop != "" {
-		base = recordedShop(t, shop)
+	if *killShop != "" {
+		return recordedShop(t, *killShop)
 	}
+	return madeUpShop(plan)
+}
+
+func newKillLoad(plan killPlan, base []template) *killLoad {
 	users := map[string]bool{}
 	for _, b := range base {
 		users[b.key] = true
@@ -144,7 +149,7 @@ func newKillLoad(t *testing.T, plan killPlan, shop string) *killLoad {
 			b, clone := base[place/width%len(base)], "-"+strconv.Itoa(block*killBlock+place%width)
 			text := strings.ReplaceAll(b.text, cloneMark, clone)
 			text = strings.Replace(text, timeMark, membership.FormatTime(time.Now().UnixMilli()), 1)
-			if !yield(killEvent{usher.UserKey(b.key + clone), []byte(text)}) {
+			if !yield(killEvent{key: usher.UserKey(b.key + clone), payload: []byte(text), isUpdate: b.isUpdate}) {
 				return
 			}
 		}
@@ -176,7 +181,7 @@ func mark(event map[string]any) template {
 	if err != nil {
 		panic(fmt.Sprintf("%v: %v", event, err)) // it came from JSON
 	}
-	return template{key, strings.NewReplacer(clone, cloneMark, instant, timeMark).Replace(string(data))}
+	return template{key: key, text: strings.NewReplacer(clone, cloneMark, instant, timeMark).Replace(string(data))}
 }
 
 // recordedShop reads a recording, gzip or not.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
+	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
@@ -65,12 +67,20 @@ func newKillPlan(events int, seed uint64) killPlan {
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
-	t.Logf("seed %d, %d events, at least %d kills", plan.seed, plan.events, plan.kills+plan.inRecovery)
-	load := newKillLoad(t, plan, *killShop)
-	k := &killing{
-		t: t, plan: plan, load: load, random: rand.New(rand.NewPCG(plan.seed, 1)),
+	newKilling(t, plan, killShopEvents(t, plan)).run()
+}
+
+func newKilling(t *testing.T, plan killPlan, base []template) *killing {
+	t.Logf("seed %d, %d events", plan.seed, plan.events)
+	return &killing{
+		t: t, plan: plan, load: newKillLoad(plan, base), random: rand.New(rand.NewPCG(plan.seed, 1)),
 		address: testnet.FreeAddress(t), data: t.TempDir(), recovery: time.Second, firstCopy: make(map[string][]byte),
+		builds: []string{usherBinary(t)}, editAfter: plan.kills / 2, recovered: func() {},
 	}
+}
+
+func (k *killing) run() {
+	t, plan, load := k.t, k.plan, k.load
 	k.start()
 	k.awaitReady()
 	began := time.Now()
@@ -93,7 +103,7 @@ func TestKill(t *testing.T) {
 		t.Errorf("too tame: want %d kills, %d during recovery, passivations and a local copy", plan.kills, plan.inRecovery)
 	}
 	k.checkLocalCopy()
-	if report := auditKill(t, plan, k.data); *killShop == "" && report.EntitiesEdited == 0 {
+	if report := k.audit(); *killShop == "" && report.EntitiesEdited == 0 {
 		t.Error("too tame: the edit moved no entity")
 	}
 	t.Logf("%v in all", time.Since(began).Round(time.Second))
@@ -116,20 +126,37 @@ type killing struct {
 	back         []string // erased, and active again
 	passivations uint64   // of the nodes before this one, as last seen
 	passivated   uint64   // of this one
+
+	builds    []string           // binaries, which take turns at each start
+	nodes     []*program.Program // all that were started
+	moreRules string             // further definitions
+	editAfter int                // kills
+	recovered func()             // runs before each stretch of events but the first
+	purged    [][]audit.Message
 }
 
 func (k *killing) url() string { return "nats://" + k.address }
 
 func (k *killing) sessionsMax() int { return max(1, k.load.keys/10) }
 
+func (k *killing) nextBuild() string { return k.builds[len(k.nodes)%len(k.builds)] }
+
+// command starts a command of the next build, which is not the node's if there are two.
+func (k *killing) command(args ...string) *program.Program {
+	p := program.Start(k.t, exec.Command(k.nextBuild(), args...))
+	p.Timeout = killTimeout
+	return p
+}
+
 func (k *killing) start() {
 	k.node = program.LaunchNode(k.t, program.NodeConfig{
-		Binary: usherBinary(k.t), Listen: k.address, Data: k.data, Timeout: killTimeout,
+		Binary: k.nextBuild(), Listen: k.address, Data: k.data, Timeout: killTimeout,
 		Flags: []string{
 			"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
 			"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions(),
 		},
 	})
+	k.nodes = append(k.nodes, k.node)
 }
 
 // killEdit edits the entities and their audiences.
@@ -143,7 +170,7 @@ const killAddition = `
 {audience: backfilled, when: {event: "Product *", count: 4, within: lifetime}}
 `
 
-// definitions returns a directory with the definitions. They are edited halfway, so that the following kills
+// definitions returns a directory with the definitions. They are edited midway, so that the following kills
 // meet a backfill.
 func (k *killing) definitions() string {
 	users, err := os.ReadFile(filepath.Join("testdata", "kill.yaml"))
@@ -155,10 +182,10 @@ func (k *killing) definitions() string {
 		k.t.Fatal(err)
 	}
 	text := string(entities)
-	if k.kills > k.plan.kills/2 {
+	if k.kills > k.editAfter {
 		text = killEdit().Replace(text) + killAddition
 	}
-	return filepath.Dir(write(k.t, "kill.yaml", string(users)+"---\n"+text))
+	return filepath.Dir(write(k.t, "kill.yaml", string(users)+"---\n"+text+k.moreRules))
 }
 
 const (
@@ -205,6 +232,7 @@ func (k *killing) killAlong(publishing chan error) {
 		if i%4 == 1 {
 			k.eraseAndKill()
 		}
+		k.recovered()
 	}
 	k.load.allow(math.MaxInt64)
 }
@@ -297,7 +325,11 @@ func (l *killLoad) publish(ctx context.Context, url string) error {
 		if err := l.await(ctx); err != nil {
 			return err
 		}
-		if err := c.PublishRawAsync(ctx, e.key, e.payload); err != nil {
+		send := c.PublishRawAsync
+		if e.isUpdate {
+			send = c.UpdateTraitsRawAsync
+		}
+		if err := send(ctx, e.key, e.payload); err != nil {
 			return fmt.Errorf("event %d: %w", l.sent.Load(), err)
 		}
 		// Without pauses a burst is over before the client has found a node for its batches.

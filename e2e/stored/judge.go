@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -21,8 +22,11 @@ type Installation struct {
 	Partitions int
 	Idle       audience.Millis                 // the session timeout
 	Revisions  map[uint64][]audience.Versioned // every rule set that was ever active
+	Levels     map[uint64]level.Level          // by revision; the default is the newest
 
 	Upgrades map[int][]audit.Upgrade // by partition
+	// Purged is the result of [Logs] from before the last purge, if there was one.
+	Purged [][]audit.Message
 
 	// Event, if not nil, is called with the payload of every event of the logs.
 	Event func(payload []byte)
@@ -67,11 +71,11 @@ func Judge(ctx context.Context, nc *nats.Conn, in Installation) (*Report, error)
 	if err != nil {
 		return nil, err
 	}
-	logs := make([][]audit.Message, in.Partitions)
+	logs, err := Logs(ctx, nc, in)
+	if err != nil {
+		return nil, err
+	}
 	for p := range logs {
-		if logs[p], err = s.log(p); err != nil {
-			return nil, err
-		}
 		if in.Event != nil {
 			for i := range logs[p] {
 				if logs[p][i].Kind == subject.KindEvents {
@@ -92,12 +96,35 @@ func Judge(ctx context.Context, nc *nats.Conn, in Installation) (*Report, error)
 	return r, nil
 }
 
+// Logs returns each partition's log, beginning with its purged messages.
+func Logs(ctx context.Context, nc *nats.Conn, in Installation) ([][]audit.Message, error) {
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return nil, err
+	}
+	s := &streams{ctx: ctx, js: js}
+	logs := make([][]audit.Message, in.Partitions)
+	copy(logs, in.Purged)
+	for p, earlier := range logs {
+		retained, err := s.log(p)
+		if err != nil {
+			return nil, err
+		}
+		isRetained := func(m audit.Message) bool { return len(retained) > 0 && m.Seq >= retained[0].Seq }
+		logs[p] = append(slices.DeleteFunc(slices.Clone(earlier), isRetained), retained...)
+	}
+	return logs, nil
+}
+
 // audit audits all logs together, because they send transfers to each other.
 func (in *Installation) audit(logs [][]audit.Message) ([]audit.Verdict, error) {
 	var cfgs []audit.Config
 	var messages []iter.Seq[audit.Message]
 	for p := range logs {
-		cfgs = append(cfgs, audit.Config{Partition: p, Partitions: in.Partitions, Revisions: in.Revisions, Upgrades: in.Upgrades[p], Idle: in.Idle})
+		cfgs = append(cfgs, audit.Config{
+			Partition: p, Partitions: in.Partitions, Idle: in.Idle,
+			Revisions: in.Revisions, Levels: in.Levels, Upgrades: in.Upgrades[p],
+		})
 		messages = append(messages, slices.Values(logs[p]))
 	}
 	return audit.Installation(cfgs, messages)

@@ -1,0 +1,24 @@
+# Further definitions of TestKillMixed, whose results depend on the level. Add one for each gate of the evaluator.
+
+# In every season, one of these zones has moved by an hour.
+- audience: even-in-vancouver
+  when:
+    all:
+      - {event: Order Completed, within: lifetime}
+      - time: {hour: [0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22], tz: America/Vancouver}
+- audience: odd-in-casablanca
+  when:
+    all:
+      - {event: Product Added, within: lifetime}
+      - time: {hour: [1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 23], tz: Africa/Casablanca}
+
+- {attribute: sale_ends, value: {formula: "'NEXT_WEEK'"}}
+- {audience: before-sale-ends, when: {attribute: sale_ends, within_next: 30d}}
+
+# A key's first trait.
+- {audience: got-tier, when: {changed: tier, from: {exists: false}, within: 1d}}
+- {audience: shipped, scope: order, when: {changed: tracking, from: {exists: false}, within: 1d}}
+
+# This one shows whether stored traits survive.
+- audience: gold-viewers
+  when: {all: [{trait: tier, eq: gold}, {event: Product Viewed, within: 3s}]}

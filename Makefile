@@ -135,14 +135,14 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 
 # The soak test is the longest step. The idle lane has the work without timeouts, and gets the CPU time that is left.
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, the soak test
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, rolling upgrades, the soak test
 	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | soak | idle: race-all-build sim properties'
 
 # The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
 .PHONY: release-stages
 release-stages:
-	@$(LANES) 'network pipeline | alerts-live mysql kubernetes other-browsers growth' \
-		'containers systemd windows bench-once | compat' race-all
+	@$(LANES) 'network pipeline rolling | alerts-live mysql kubernetes other-browsers growth' \
+		'containers systemd windows bench-once | compat kill-mixed' race-all
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -197,7 +197,7 @@ stage-static:
 # The browser tests take longest, and use less than one core. BESIDE_BROWSER names further steps for that time.
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat $(BESIDE_BROWSER)'
+		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat kill-mixed-short $(BESIDE_BROWSER)'
 
 stage-unit:
 	@$(LANES) unit-rest
@@ -280,6 +280,20 @@ bench-once: ## one iteration of every benchmark, to see that each still works
 .PHONY: compat
 compat: ## compatibility with the last release, or RELEASES=all, and with older NATS servers; needs the git history
 	cd e2e/compat && ../../$(TEST) -- -tags compat -timeout 40m $(if $(RELEASES),-releases=$(RELEASES))
+
+.PHONY: kill-mixed kill-mixed-short
+kill-mixed: KILL_EVENTS = 100000
+kill-mixed: ## the kill test with this build and the last release in turn; needs the git history: KILL_EVENTS=100000
+	$(TEST) ./e2e -- -tags compat -v -timeout 2h -run '^TestKillMixed$$' -kill.events=$(KILL_EVENTS)
+
+# It follows compat, which builds the release.
+kill-mixed-short:
+	$(TEST) ./e2e -- -tags compat -run '^TestKillMixed$$' -kill.events=6000
+
+.PHONY: rolling
+rolling: bin/installed/python ## from the last release to this build, back and forward, under traffic on three servers; needs Linux and the git history
+	$(TEST) ./e2e/pipeline -- -tags languages,compat -v -timeout 30m -run '^TestRollingUpgrade$$' -first=$(or $(FIRST),1)
+	$(TEST) ./e2e/deployment -- -tags sdks,growth -v -timeout 30m -run '^TestHostsRollBothWays$$'
 
 .PHONY: alerts
 alerts: bin/promtool ## the tests of the Prometheus alert rules

@@ -19,7 +19,7 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// oldCommit is release 0.7.0.
+// oldCommit is release 0.7.0, the last whose nodes cannot run beside this build's.
 const oldCommit = "ea102a17"
 
 // fewPartitions overrides the guide's number. Each of five nodes still gets one.
@@ -33,18 +33,24 @@ type growth struct {
 	running [5][]container // by host, in the order in which they stop
 }
 
-func TestGrowthAsDocumented(t *testing.T) {
+func newGrowth(t *testing.T, release string) *growth {
 	s := newSite(t)
 	old := *s
-	old.binary = buildOldRelease(t)
+	old.binary = program.Released(t, "../..", release)
 	g := &growth{site: s, old: &old, judge: newJudge(t)}
 	t.Cleanup(g.logHosts)
+	testutil.Must(t, os.WriteFile(filepath.Join(g.dir, "pairs.yaml"), []byte(pairsDefinition), 0o600))
+	return g
+}
 
+func TestGrowthAsDocumented(t *testing.T) {
+	g := newGrowth(t, oldCommit)
 	g.runOneMachine()
 	g.moveToCluster()
 	stop := g.judge.start(g.connect("producer"), g.connect("subscriber"))
 	g.judge.passed("the move to three hosts")
 	g.upgrade()
+	g.finalize()
 	g.addAndRemoveNode()
 	g.addServers()
 	g.removeServers()
@@ -52,15 +58,43 @@ func TestGrowthAsDocumented(t *testing.T) {
 	g.judge.checkAll(g.connect("subscriber"))
 }
 
-// buildOldRelease shares its binary with `make compat`.
-func buildOldRelease(t *testing.T) string {
-	binary := must(filepath.Abs("../../bin/usher-" + oldCommit))
-	if _, err := os.Stat(binary); err != nil {
-		source := t.TempDir()
-		testutil.Must(t, program.CheckOut("../..", oldCommit, source))
-		testutil.Must(t, program.BuildSource(source, binary))
+// TestHostsRollBothWays replaces the hosts of `usher cluster start` one at a time: from the last release to this
+// build, back, and forward again. No look-up is excused.
+func TestHostsRollBothWays(t *testing.T) {
+	g := newGrowth(t, program.LastRelease)
+	g.old.init(3)
+	for i, host := range g.hosts[:3] {
+		g.running[i] = []container{g.old.start("cluster start prod/" + host)}
 	}
-	return binary
+	for _, host := range g.running[:3] {
+		host[0].AwaitReady(t)
+	}
+	g.old.run("apply pairs.yaml --config prod/operator")
+	stop := g.judge.start(g.connect("producer"), g.connect("subscriber"))
+	g.judge.passed("the start")
+
+	g.roll("upgrade", g.site)
+	g.roll("rollback", g.old)
+	g.roll("second upgrade", g.site)
+	g.finalize()
+	stop()
+	g.judge.checkAll(g.connect("subscriber"))
+}
+
+func (g *growth) roll(step string, to *site) {
+	for i, host := range g.hosts[:3] {
+		g.stopHost(i)
+		g.running[i] = []container{to.start("cluster start prod/" + host)}
+		g.running[i][0].AwaitReady(g.t)
+		g.old.awaitReplicas(operatorsDoctor)
+		g.awaitReplicas(operatorsDoctor)
+		g.judge.passed(fmt.Sprintf("the %s of n%d", step, i+1))
+	}
+}
+
+func (g *growth) finalize() {
+	g.run("finalize --yes --config prod/operator")
+	g.judge.passed("finalizing")
 }
 
 // commands returns those of a section of the guide, for the site's hosts.
@@ -142,7 +176,6 @@ func (g *growth) expect(line string, code int, want string) {
 func (g *growth) runOneMachine() {
 	node := g.old.start(g.commands("One machine", 1)[0] + fewPartitions + " --http= --listen " + program.AnyPort)
 	url := node.AwaitReady(g.t).NATS
-	testutil.Must(g.t, os.WriteFile(filepath.Join(g.dir, "pairs.yaml"), []byte(pairsDefinition), 0o600))
 	g.old.run("apply pairs.yaml --nats " + url)
 	client := must(usher.Connect(url))
 	defer client.Close()

@@ -17,5 +17,7 @@
 //
 //	make pipeline FIRST=7 SEEDS=1
 //
+// `make rolling` runs the same pipeline through an upgrade from the last release, a rollback and `usher finalize`.
+//
 // A failure prints the operations and the ledger's offending rows, and keeps every process's log.
 package pipeline

@@ -48,6 +48,13 @@ when:
 // binary is the usher program, built once.
 var binary = sync.OnceValues(func() (string, error) { return program.Build("../../cmd/usher") })
 
+func thisBuild(t *testing.T) string {
+	t.Helper()
+	path, err := binary()
+	testutil.Must(t, err)
+	return path
+}
+
 // installation is the servers and processes of one seed.
 type installation struct {
 	t         *testing.T
@@ -56,6 +63,8 @@ type installation struct {
 	ledgerURL string
 	timeline  []string
 	newUsers  int
+	build     string // the binary of the next start or command
+	nodeFlags []string
 
 	servers                    *servers.Cluster
 	nodes, forwarders, workers []*process
@@ -76,9 +85,9 @@ func configure(name, text string) string {
 }
 
 // install starts everything but the load.
-func install(t *testing.T, seed uint64) *installation {
+func install(t *testing.T, seed uint64, build string, nodeFlags ...string) *installation {
 	t.Helper()
-	in := &installation{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger()}
+	in := &installation{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), build: build, nodeFlags: nodeFlags}
 	handlers := httptest.NewServer(in.ledger)
 	t.Cleanup(handlers.Close)
 	in.ledgerURL = handlers.URL
@@ -136,9 +145,7 @@ func (in *installation) writeFile(name, text string) (path string) {
 
 // usher returns a command that connects in a role.
 func (in *installation) usher(url, role string, args ...string) *exec.Cmd {
-	path, err := binary()
-	testutil.Must(in.t, err)
-	return exec.Command(path, append(args, "--nats", url, "--user", role, "--password", role)...)
+	return exec.Command(in.build, append(args, "--nats", url, "--user", role, "--password", role)...)
 }
 
 // operate starts an operator's command.
@@ -146,11 +153,17 @@ func (in *installation) operate(args ...string) *program.Program {
 	return program.Start(in.t, in.usher(in.servers.URL(), "operator", args...))
 }
 
-func (in *installation) apply(definitions string) {
-	command := in.operate("apply", "--yes", in.writeFile("definitions.yaml", definitions))
+// succeed waits for a command that must succeed.
+func (in *installation) succeed(command *program.Program) {
+	in.t.Helper()
 	if command.End(in.t) != 0 {
-		in.t.Fatalf("apply: %s", command.Err)
+		in.t.Fatalf("%s: %s%s", command.Cmd.Args[:2], command.Out, command.Err)
 	}
+}
+
+func (in *installation) apply(definitions string, flags ...string) {
+	args := []string{"apply", "--yes", in.writeFile("definitions.yaml", definitions)}
+	in.succeed(in.operate(append(args, flags...)...))
 }
 
 // groupConsumer returns the state of the group's consumer.
@@ -251,5 +264,5 @@ func (in *installation) reportFailure(seed uint64) {
 	for name, text := range files {
 		testutil.Must(in.t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	in.t.Logf("make pipeline FIRST=%d SEEDS=1\n%s\nThe logs and the whole ledger are in %s", seed, strings.Join(in.timeline, "\n"), dir)
+	in.t.Logf("FIRST=%d SEEDS=1 repeats this seed\n%s\nThe logs and the whole ledger are in %s", seed, strings.Join(in.timeline, "\n"), dir)
 }

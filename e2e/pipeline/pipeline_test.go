@@ -57,7 +57,7 @@ func TestOperations(t *testing.T) {
 
 func runSeed(t *testing.T, seed uint64) {
 	plan := drawPlan(t, seed)
-	in := install(t, seed)
+	in := install(t, seed, thisBuild(t))
 	in.awaitWorking()
 	in.startMirror()
 	stopLoad := in.producer.start(rand.New(rand.NewPCG(seed, 1)))
@@ -75,14 +75,19 @@ func runSeed(t *testing.T, seed uint64) {
 	stopLoad()
 	in.drain()
 	in.judgeList()
+	t.Log(strings.Join(done, ", "))
+	in.judgeLedger(slices.Contains(plan, "recreate-stream"))
+}
 
+func (in *installation) judgeLedger(streamRecreated bool) {
+	t := in.t
 	l := in.ledger.read()
 	findings := judge(l)
-	t.Logf("%s; %d events, %d runs, %d findings", strings.Join(done, ", "), len(l.events), len(l.runs), len(findings))
+	t.Logf("%d events, %d runs, %d findings", len(l.events), len(l.runs), len(findings))
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		t.Error(f)
 	}
-	for _, line := range in.falseReports(slices.Contains(plan, "recreate-stream")) {
+	for _, line := range in.falseReports(streamRecreated) {
 		t.Errorf("a forwarder's report is false: %s", line)
 	}
 }

@@ -141,8 +141,11 @@ func (p *process) log() string {
 
 func (in *installation) newNode(name string) *process {
 	return in.newProcess(name, "usher is ready", func(p *process) *exec.Cmd {
-		return in.usher(p.link.URL(), "usher", "serve", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions),
-			"--destination-allow-private", in.list.Listener.Addr().String())
+		args := []string{
+			"serve", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions),
+			"--destination-allow-private", in.list.Listener.Addr().String(),
+		}
+		return in.usher(p.link.URL(), "usher", append(args, in.nodeFlags...)...)
 	})
 }
 

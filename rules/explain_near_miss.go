@@ -149,7 +149,7 @@ func (s *missSearch) failedFilter(body map[string]any, vars *celVars) *membershi
 		return expressionMiss(check.match.CEL, check.cel.paths, body)
 	case check.property != nil && !check.property.take(body, vars.at):
 		return check.property.nearMiss(body, vars.at)
-	case check.formula != nil && !check.formula.take(body, vars):
+	case check.formula != nil && !check.formula.take(body, vars, true):
 		return expressionMiss(s.formula, check.formula.paths, body)
 	}
 	return nil

@@ -19,7 +19,7 @@ func (rs *RuleSet) ReadPaths() []string {
 		if text == "" {
 			return
 		}
-		for _, path := range cel.expression(text).paths {
+		for _, path := range cel.expression(text).mentioned {
 			if top, rest, _ := strings.Cut(path, "."); top != "context" {
 				path = rest
 			}

@@ -64,10 +64,14 @@ type matchCheck struct {
 	known      map[string]map[string]bool // member names seen in properties, context and traits
 	named      int                        // events of its call and name
 	seen       bool
+	anyValues  bool // seen is set once each field has occurred
 }
 
 // checkedEventsMax bounds the events that a satisfied condition still checks for uncomparable values.
 const checkedEventsMax = 10_000
+
+// quickEventsMax replaces checkedEventsMax after [Sightings.AcceptAnyValues].
+const quickEventsMax = 1000
 
 // checkedNamesMax bounds the property names that a check retains.
 const checkedNamesMax = 200
@@ -267,6 +271,7 @@ func (s *Sightings) Stored(key membership.UserKey, traits map[string]any, now in
 	for _, v := range s.ofTraits {
 		if x := lookup(traits, v.of.Path); !v.held && x.kind != missingValue {
 			v.found, v.held = max(v.found, 1), v.compare.holds(&x, now)
+			v.listed = v.listed || x.kind == listValue
 			v.failed.add("", &x)
 		}
 	}
@@ -313,13 +318,66 @@ func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, no
 	if !sg.enough() {
 		sg.named++
 		sg.seen = s.satisfied(sg, decoded, now) || sg.seen
+		if sg.anyValues && !sg.seen {
+			sg.seen = sg.hasAllFields()
+		}
 	}
+}
+
+// hasAllFields reports whether each field that the match needs has occurred in some event.
+func (sg *matchCheck) hasAllFields() bool {
+	if sg.cel != nil && len(sg.reads) < len(sg.cel.paths) {
+		return false
+	}
+	if sg.formula != nil && sg.formula.results == 0 {
+		return false
+	}
+	lacking := func(v *valueCheck) bool { return v != nil && !v.held }
+	return !lacking(sg.property) && !slices.ContainsFunc(sg.where, lacking)
+}
+
+// AcceptAnyValues limits the findings about unsatisfied conditions to the events and fields that never occur. A check
+// then ends early even if no value satisfies it. Call it before the first message.
+func (s *Sightings) AcceptAnyValues() {
+	for _, scope := range s.scopes() {
+		for _, sg := range scope.matches {
+			sg.anyValues = true
+		}
+	}
+	for _, v := range s.valueChecks() {
+		v.anyValue = true
+	}
+}
+
+// Refutes reports whether the messages contradict the premise of a finding of [Judge].
+func (s *Sightings) Refutes(d *audience.Diagnostic) bool {
+	return d.Premise == audience.PathHasList && slices.ContainsFunc(s.valueChecks(), func(v *valueCheck) bool {
+		return v.of.Place == d.Place && v.found > 0 && !v.listed
+	})
+}
+
+// valueChecks returns those of all scopes.
+func (s *Sightings) valueChecks() (all []*valueCheck) {
+	for _, scope := range s.scopes() {
+		all = slices.Concat(all, scope.ofEvents, scope.ofTraits)
+		for _, sg := range scope.matches {
+			all = append(all, sg.where...)
+			if sg.property != nil {
+				all = append(all, sg.property)
+			}
+		}
+	}
+	return all
 }
 
 // enough reports whether further events would add no evidence.
 func (sg *matchCheck) enough() bool {
 	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
-	return sg.seen && (!reads || sg.named >= checkedEventsMax)
+	limit := checkedEventsMax
+	if sg.anyValues {
+		limit = quickEventsMax
+	}
+	return sg.seen && (!reads || sg.named >= limit)
 }
 
 // filters reports whether an event of the right name can fail the check.
@@ -342,11 +400,11 @@ func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now
 	if sg.property != nil {
 		all = sg.property.take(body, now) && all
 	}
-	if sg.formula != nil {
-		all = sg.formula.take(body, &s.vars) && all
-	}
 	if sg.cel != nil {
 		all = sg.evaluateCEL(body, &s.vars) && all
+	}
+	if sg.formula != nil {
+		all = sg.formula.take(body, &s.vars, all) && all
 	}
 	if all && sg.currencies != nil {
 		sg.currencies.take(body)
@@ -407,6 +465,7 @@ func (s *Sightings) Findings() audience.Diagnostics {
 		var found audience.Diagnostics
 		switch {
 		case sg.seen:
+			ds = append(ds, sg.skippedByFormula()...)
 		case sg.named == 0 && explained[sg.match.Place]:
 		case sg.named == 0:
 			found = append(found, s.unnamed(sg.match))
@@ -437,8 +496,8 @@ func (s *Sightings) Findings() audience.Diagnostics {
 }
 
 // Misreadings reports the recorded values on which a condition differs from a person's reading of it. That reading
-// ignores the spelling of values and names, takes a blank value for a missing one, compares dates as dates, and knows
-// a page by its name or its path. [Sightings.Findings] includes them.
+// ignores the spelling of values and names, takes a blank value for a missing one, includes a range's last day, and
+// knows a page by its path. [Sightings.Findings] includes them.
 func (s *Sightings) Misreadings() (ds audience.Diagnostics) {
 	for _, scope := range s.scopes() {
 		found, _ := scope.reading.findings()

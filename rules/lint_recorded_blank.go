@@ -33,10 +33,11 @@ func (c *comparisonReading) namesBlank() bool {
 }
 
 // newBlankReader returns nil unless the comparison asks whether there is a value, and the definition does not deal
-// with blank ones elsewhere. Of the two sides of a change, only the first such one has a reader.
+// with blank ones elsewhere. A side of a change has a reader only if it asks for a missing value: exists: true is its
+// default, which a stored definition does not tell from a written one.
 func newBlankReader(c *comparisonReading, same []*comparisonReading) reader {
 	i, blank := c.presenceTest()
-	if i < 0 {
+	if i < 0 || (c.sides != nil && !blank) {
 		return nil
 	}
 	for _, other := range same {
@@ -52,7 +53,7 @@ func newBlankReader(c *comparisonReading, same []*comparisonReading) reader {
 			return at < 0
 		})
 		exact := slices.ContainsFunc(r.edited, func(side *comparisonReading) bool { return side.of.ExactCase })
-		if exact || r.edited[0] != c {
+		if exact {
 			return nil
 		}
 	}

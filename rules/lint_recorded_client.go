@@ -185,16 +185,16 @@ func (c *recordedClient) likeness(other *recordedClient, parent []string, name, 
 
 // findings reports the names and properties of a filter for which some client has its own.
 func (t *clientTable) findings(f *senderFilter, label string, ignoreStrays bool) (ds audience.Diagnostics) {
-	note := func(own ownName, wanted, advice string, edit *audience.Edit) {
+	note := func(own ownName, wanted, advice string) {
 		if own.count == 0 || (ignoreStrays && own.client.senders.few()) {
 			return
 		}
 		message := fmt.Sprintf("%s may miss %d events, because the client %s sends %s and never %s (about %d expected): %s",
 			label, own.count, quoted(clipShown(own.client.label)), quoted(clipShown(own.name)), quoted(clipShown(wanted)), own.expected, advice)
-		ds = append(ds, audience.Diagnostic{Place: f.match.Place, Note: true, Message: message, Edit: edit})
+		ds = append(ds, audience.Diagnostic{Place: f.match.Place, Note: true, Message: message})
 	}
 	readsName := func(name string) bool {
-		return f.spelled(spelledTextOf(name)) != "" || f.tellsApart(name)
+		return f.spells(spelledTextOf(name)) || f.tellsApart(name)
 	}
 	readsProperty := func(property string) bool {
 		return slices.ContainsFunc(f.siblings, func(other *filterReading) bool {
@@ -203,16 +203,10 @@ func (t *clientTable) findings(f *senderFilter, label string, ignoreStrays bool)
 	}
 	call := audience.CallTypes()[f.match.Call]
 	for _, name := range f.match.Names {
-		if own := t.ownName([]string{call}, name, readsName); own.count > 0 && !isPattern(own.name) {
-			advice := "if they mean the same, add " + quoted(own.name) + " to its names"
-			names := plainList(slices.Concat(f.match.Names, []string{own.name}))
-			edit := &audience.Edit{Definition: f.site.definition, Text: advice, Label: "Add the other name"}
-			edit.Changes = []audience.EditChange{f.site.set(f.member, names)}
-			note(own, name, advice, edit)
-		}
+		note(t.ownName([]string{call}, name, readsName), name, "if they mean the same, list both names")
 		for _, property := range f.properties {
 			own := t.ownName([]string{call, name}, property, readsProperty)
-			note(own, property, "if they mean the same, read both, with any or a formula, or fix the sender", nil)
+			note(own, property, "if they mean the same, read both, with any or a formula, or fix the sender")
 		}
 	}
 	return ds

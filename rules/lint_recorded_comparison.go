@@ -71,7 +71,7 @@ func (c *comparisonReading) prepare(same []*comparisonReading, named namedOperan
 	if c.of.ExactCase || len(c.written) == 0 || c.of.Operators[0].Version {
 		return
 	}
-	for _, r := range []reader{newSpellingReader(c, named), newBlankReader(c, same), newDateReader(c), newListReader(c)} {
+	for _, r := range []reader{newSpellingReader(c, named), newPartReader(c), newBlankReader(c, same), newDateReader(c), newListReader(c)} {
 		_, ofSpelling := r.(*spellingReader)
 		if ofSpelling || (r != nil && !c.inCEL) {
 			c.aspects = append(c.aspects, &aspect{reader: r})
@@ -342,10 +342,13 @@ type misreading struct {
 	details []string
 }
 
-// fixSender is the advice where no edit exists.
-func (m *misreading) fixSender() {
-	m.advice, m.changes, m.doubtful = "fix the sender, because no edit covers them", nil, true
+// stateFact gives the reason for the difference in place of an edit, which would be a guess at the author's intent.
+func (m *misreading) stateFact(reason string) {
+	m.advice, m.changes, m.doubtful = reason, nil, true
 }
+
+// fixSender is the advice where no edit exists.
+func (m *misreading) fixSender() { m.stateFact("fix the sender, because no edit covers them") }
 
 func (m *misreading) diagnostic() audience.Diagnostic {
 	t := m.counts
@@ -358,12 +361,16 @@ func (m *misreading) diagnostic() audience.Diagnostic {
 		parts = append(parts, "misses "+missed+", such as "+t.missed.texts()[0])
 	}
 	if t.extra.count > 0 {
-		parts = append(parts, fmt.Sprintf("wrongly matches %d of %d %s, such as %s", t.extra.count, t.written, m.unit, t.extra.texts()[0]))
+		verb := "wrongly matches"
+		if m.doubtful {
+			verb = "also matches"
+		}
+		parts = append(parts, fmt.Sprintf("%s %d of %d %s, such as %s", verb, t.extra.count, t.written, m.unit, t.extra.texts()[0]))
 	}
 	problem := m.label + " " + strings.Join(parts, ", and ")
 	missesExclusions := m.site.effect < 0 && t.missed.count > 0
 	admitsOthers := m.site.effect > 0 && t.extra.count > 0
-	if missesExclusions || admitsOthers {
+	if !m.doubtful && (missesExclusions || admitsOthers) {
 		problem += ", so people enter wrongly"
 	}
 	details := m.details

@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// dateReader compares dates as dates, where a comparison has them as text, and takes a bare day for the whole day.
+// dateReader takes the last day of a range for the whole day, and the word now for the present.
 type dateReader struct {
 	c        *comparisonReading
 	replaced []audience.Op
@@ -20,35 +19,12 @@ type dateReader struct {
 	inexact bool
 }
 
-// period is the instants that an operand stands for, from first until before end.
-type period struct{ first, end time.Time }
-
-// dateOperand reads text that begins like 2025-11-30.
-func dateOperand(text string) (p period, ok bool) {
-	if len(text) < len(time.DateOnly) || text[4] != '-' {
-		return p, false
-	}
-	at, ok := membership.ParseDate(text)
-	if len(text) == len(time.DateOnly) {
-		return period{at, at.AddDate(0, 0, 1)}, ok
-	}
-	return period{at, at.Add(time.Millisecond)}, ok
-}
-
-func dateFrom(first time.Time) audience.Operator {
-	return audience.Operator{Op: audience.OpAfter, Operand: first.Add(-time.Millisecond).Format(time.RFC3339Nano)}
-}
-
-func dateUntil(end time.Time) audience.Operator {
-	return audience.Operator{Op: audience.OpBefore, Operand: end.Format(time.RFC3339Nano)}
-}
-
 // newDateReader returns nil if the comparison has no date that a person reads differently.
 func newDateReader(c *comparisonReading) reader {
 	r := &dateReader{c: c, inexact: c.hasRef}
 	var operators []audience.Operator
 	for _, o := range c.of.Operators {
-		dated := slices.Concat(asDates(&o), r.asRelativeDates(&o))
+		dated := slices.Concat(throughLastDay(&o), r.asRelativeDates(&o))
 		if len(dated) == 0 {
 			operators = append(operators, o)
 			continue
@@ -73,35 +49,22 @@ func newDateReader(c *comparisonReading) reader {
 	return r
 }
 
-// asDates returns the date operators for one that compares with fixed dates, or nil.
-func asDates(o *audience.Operator) []audience.Operator {
-	var bounds []period
-	for _, text := range textOperands(o) {
-		if p, ok := dateOperand(text); ok {
-			bounds = append(bounds, p)
-		}
-	}
-	if len(bounds) == 0 || len(bounds) != len(o.Values()) {
+// throughLastDay returns the operators that include all times of the day at which between or lte ends, or nil. They
+// compare text too, so 2026-11-27T20:00:00-08:00 stays on its own day, which is not its day in UTC.
+func throughLastDay(o *audience.Operator) []audience.Operator {
+	bounds := textOperands(o)
+	var operators []audience.Operator
+	switch {
+	case o.Op == audience.OpBetween && len(bounds) == 2:
+		operators = append(operators, audience.Operator{Op: audience.OpGte, Operand: bounds[0]})
+	case o.Op != audience.OpLte || len(bounds) != 1:
 		return nil
 	}
-	low, high := bounds[0], bounds[len(bounds)-1]
-	switch o.Op {
-	case audience.OpEq, audience.OpBetween:
-		return []audience.Operator{dateFrom(low.first), dateUntil(high.end)}
-	case audience.OpGte:
-		return []audience.Operator{dateFrom(low.first)}
-	case audience.OpGt:
-		return []audience.Operator{dateFrom(low.end)}
-	case audience.OpLte:
-		return []audience.Operator{dateUntil(high.end)}
-	case audience.OpLt:
-		return []audience.Operator{dateUntil(high.first)}
-	case audience.OpAfter:
-		if o.BareDay && low.first.Day() > 1 { // after the first of a month usually means from that month on
-			return []audience.Operator{dateFrom(low.first.AddDate(0, 0, 1))}
-		}
+	last, err := time.Parse(time.DateOnly, bounds[len(bounds)-1])
+	if err != nil || last.Year() == 9999 { // the year 10000 would sort first
+		return nil
 	}
-	return nil
+	return append(operators, audience.Operator{Op: audience.OpLt, Operand: last.AddDate(0, 0, 1).Format(time.DateOnly)})
 }
 
 // asRelativeDates returns the date operator for one that orders by the word now or today, or nil.
@@ -148,9 +111,10 @@ func (r *dateReader) advise(m *misreading) bool {
 		added = append(added, string(o.Op)+": "+operand)
 		m.changes = append(m.changes, r.c.site.set(string(o.Op), operand))
 	}
-	m.advice, m.button = "write "+strings.Join(added, ", "), "Compare as dates"
-	if !slices.Equal(r.replaced, []audience.Op{audience.OpAfter}) {
-		m.advice += " in place of " + strings.Join(replaced, " and ")
+	m.advice = "write " + strings.Join(added, ", ") + " in place of " + strings.Join(replaced, " and ")
+	m.button = "Compare as dates"
+	if r.added[len(r.added)-1].Op == audience.OpLt {
+		m.button = "Include the last day"
 	}
 	return true
 }

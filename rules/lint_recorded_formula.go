@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,9 @@ type formulaCheck struct {
 	results int
 	failed  int
 	inputs  samples // of the events on which it failed
+	// Of the events that pass the filter, skipped lack a field that the formula needs. lacked is the first such field.
+	selected, skipped int
+	lacked            string
 }
 
 // aggregated adds the path or the formula of an aggregate to the check of its events.
@@ -31,9 +35,18 @@ func (s *Sightings) aggregated(sg *matchCheck, c *audience.Aggregate) {
 	}
 }
 
-// take reports whether the formula has a result for an event.
-func (f *formulaCheck) take(body map[string]any, vars *celVars) bool {
+// take reports whether the formula has a result for an event. selected says that the event passes the filter.
+func (f *formulaCheck) take(body map[string]any, vars *celVars, selected bool) bool {
 	v, failed := f.formula.result(vars)
+	if selected {
+		f.selected++
+	}
+	if selected && !failed && v.kind == missingValue {
+		if _, _, err := f.formula.program.Eval(vars); err != nil { // a result of null skips the event on purpose
+			f.skipped++
+			f.lacked = cmp.Or(f.lacked, clipShown(strings.TrimPrefix(err.Error(), "no such key: ")))
+		}
+	}
 	if failed {
 		f.failed++
 		for _, path := range f.paths {
@@ -47,6 +60,20 @@ func (f *formulaCheck) take(body map[string]any, vars *celVars) bool {
 	}
 	f.results++
 	return true
+}
+
+// skippedByFormula notes the events for which a formula has no result, because they lack a field.
+func (sg *matchCheck) skippedByFormula() audience.Diagnostics {
+	f := sg.formula
+	if f == nil || f.skipped == 0 {
+		return nil
+	}
+	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
+	return audience.Diagnostics{{
+		Place: f.of.FormulaAt, Note: true,
+		Message: fmt.Sprintf("the formula skips %d of %d recorded %s, which lack a key such as %q", f.skipped, f.selected, bare.Label(), f.lacked),
+		Remedy:  "if they should count, give it a default, as in properties.?NAME.orValue(1.0)",
+	}}
 }
 
 // formulaFindings reports a formula that failed on some recorded events, or had a result for none.

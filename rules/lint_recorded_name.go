@@ -1,9 +1,7 @@
 package rules
 
 import (
-	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,13 +21,11 @@ type nameTable struct {
 	readsPaths bool
 	entries    map[nameAndPath]*recordedName
 	byCall     map[audience.CallType][]*recordedName // in the order of their first events
-	partial    bool                                  // some events have no entry
 }
 
 type nameAndPath struct {
 	eventName
-	path       string // of a page call
-	isProperty bool   // the path is the property path
+	path string // of a page call
 }
 
 // recordedName is an entry of a [nameTable].
@@ -55,7 +51,6 @@ func nameOf(ev *Event, withPath bool) nameAndPath {
 	if withPath && ev.Call == audience.Page {
 		x := extractor{properties: memberAt(ev.body, "properties"), context: memberAt(ev.body, "context")}
 		n.path = x.pagePath()
-		n.isProperty = n.path != "" && n.path == textAt(memberAt(x.properties, "path"))
 	}
 	return n
 }
@@ -72,7 +67,6 @@ func (t *nameTable) add(ev *Event, from origin) *recordedName {
 	if n == nil {
 		n = newRecordedName(at)
 		if len(t.byCall[at.call]) == recordedNamesMax || max(len(at.name), len(at.path)) > nameBytesMax {
-			t.partial = true
 			return n
 		}
 		if t.entries == nil {
@@ -105,6 +99,8 @@ type filterReading struct {
 	// siblings are the filters of its definition, including itself.
 	siblings []*filterReading
 	borrowed bool // it only selects the events of value
+	// ignoresRepeats says that an event which is sent under two names has the same effect as one.
+	ignoresRepeats bool
 
 	where  []*comparisonReading
 	value  *comparisonReading // of first or last, or nil
@@ -166,36 +162,27 @@ func (f *filterReading) selects(n *recordedName) bool {
 
 // means reports whether a name, or a page's path, is a spelling of one of the filter's names.
 func (f *filterReading) means(n *recordedName) bool {
-	return f.spelled(n.ofName) != "" || f.spelled(n.ofPath) != ""
+	return f.spells(n.ofName) || f.spells(n.ofPath)
 }
 
-// spelled returns a name or pattern that selects a text, if that is a spelling of one of the filter's names.
-func (f *filterReading) spelled(recorded spelledText) string {
-	text := recorded.text
-	if recorded.key == "" {
-		return ""
-	}
+// spells reports whether a text is a spelling of one of the filter's names, or begins with one of a pattern's prefix.
+func (f *filterReading) spells(recorded spelledText) bool {
 	for i, name := range f.match.Names {
-		if !isPattern(name) {
-			if f.keys[i] == recorded.key {
-				return text
-			}
-			continue
+		if isPattern(name) && recorded.key != "" && strings.HasPrefix(recorded.prefixKey, f.keys[i]) {
+			return true
 		}
-		if !strings.HasPrefix(recorded.prefixKey, f.keys[i]) {
-			continue
-		}
-		if audience.NameCovers(name, text) {
-			return name
-		}
-		for end := range text {
-			if end > 0 && prefixKey(text[:end]) == f.keys[i] {
-				return text[:end] + "*"
-			}
-		}
-		return text
 	}
-	return ""
+	return f.spellsWhole(recorded)
+}
+
+// spellsWhole is spells without the patterns.
+func (f *filterReading) spellsWhole(recorded spelledText) bool {
+	for i, name := range f.match.Names {
+		if !isPattern(name) && recorded.key != "" && f.keys[i] == recorded.key {
+			return true
+		}
+	}
+	return false
 }
 
 // tellsApart reports whether another filter of the definition has a name, and none of this one's.
@@ -207,73 +194,22 @@ func (f *filterReading) tellsApart(name string) bool {
 	})
 }
 
-// ownPaths returns the keys of the paths whose named page calls all have a name that the filter means.
-func (f *filterReading) ownPaths(recorded []*recordedName) map[string]bool {
-	own := make(map[string]bool)
-	if !slices.ContainsFunc(f.match.Names, func(name string) bool { return !spelling.IsURL(name) }) {
-		return own
-	}
-	for _, n := range recorded {
-		if n.path != "" && !spelling.IsURL(n.name) {
-			so, seen := own[n.ofPath.key]
-			own[n.ofPath.key] = (so || !seen) && f.spelled(n.ofName) != ""
-		}
-	}
-	return own
-}
-
-// namesakePaths returns the keys of the unnamed pages' paths that spell a name of the filter, as /pricing does Pricing.
-// It leaves out the names that some page call has.
-func (f *filterReading) namesakePaths(recorded []*recordedName) map[string]bool {
-	if f.match.Call != audience.Page {
-		return nil
-	}
-	unused := make(map[string]bool)
-	for i, name := range f.match.Names {
-		if !spelling.IsURL(name) && !isPattern(name) && f.keys[i] != "" {
-			unused[f.keys[i]] = true
-		}
-	}
-	for _, n := range recorded {
-		delete(unused, n.ofName.key)
-	}
-	if len(unused) == 0 {
-		return nil
-	}
-	paths := make(map[string]bool)
-	for _, n := range recorded {
-		if !spelling.IsURL(n.name) {
-			continue
-		}
-		if words := strings.ReplaceAll(n.ofName.key, "/", " "); unused[spelling.NameKey(words)] {
-			paths[n.ofName.key] = true
-		}
-	}
-	return paths
-}
-
 // misreading returns the finding about the names that the filter misses, or nil.
 func (f *filterReading) misreading(table *nameTable) *misreading {
 	if len(f.match.Names) == 0 {
 		return nil
 	}
-	t, recorded := new(readingCounts), table.byCall[f.match.Call]
-	own, namesakes := f.ownPaths(recorded), f.namesakePaths(recorded)
-	var meant, others []*recordedName
-	for _, n := range recorded {
-		selected := f.selects(n)
-		unnamed := spelling.IsURL(n.name) && own[n.ofName.key]
-		namesake := namesakes[n.ofName.key] || namesakes[n.ofPath.key]
-		missed := !selected && (unnamed || namesake || f.means(n)) && !f.tellsApart(n.name)
-		t.count(selected, selected || missed, n.count)
-		if missed {
+	t := new(readingCounts)
+	var missed []*recordedName
+	for _, n := range table.byCall[f.match.Call] {
+		switch {
+		case f.selects(n):
+			t.count(true, true, n.count)
+		case f.means(n) && !f.tellsApart(n.name):
+			t.count(false, true, n.count)
 			t.missed.add(n.shown(f), n.count)
 			t.senders.merge(&n.senders)
-		}
-		if selected || missed {
-			meant = append(meant, n)
-		} else {
-			others = append(others, n)
+			missed = append(missed, n)
 		}
 	}
 	if t.differences() == 0 {
@@ -285,9 +221,7 @@ func (f *filterReading) misreading(table *nameTable) *misreading {
 		m.unit = "views"
 	}
 	m.nameAll(t.missed.texts(), t.missed.others)
-	if !f.selectByPath(m, meant, others) && !f.listNames(m, meant, others, table.partial) {
-		m.fixSender()
-	}
+	f.advise(m, missed)
 	return m
 }
 
@@ -301,78 +235,36 @@ func (n *recordedName) shown(f *filterReading) string {
 
 // onlyByPath reports whether a page call has a name that the filter does not mean, but a path that it does.
 func (f *filterReading) onlyByPath(n *recordedName) bool {
-	return f.spelled(n.ofName) == "" && f.spelled(n.ofPath) != ""
+	return !f.spells(n.ofName) && f.spells(n.ofPath)
 }
 
-// listNames suggests adding the missed names, unless one of them would select other pages too.
-func (f *filterReading) listNames(m *misreading, meant, others []*recordedName, partial bool) bool {
-	var added Names
-	for _, n := range meant {
-		if f.selects(n) || added.Has(n.name) {
-			continue
-		}
-		name := cmp.Or(f.spelled(n.ofName), n.name)
-		selectsOthers := slices.ContainsFunc(others, func(other *recordedName) bool { return audience.NameCovers(name, other.name) })
-		if selectsOthers || len(added) == spellingsMax || isPattern(n.name) || (partial && f.onlyByPath(n)) {
-			return false
-		}
-		added = append(added, name)
+// advise suggests adding the missed names if they are spellings of whole names, and nothing can then count twice.
+// A shop may send each order both as Order Completed and as order_completed, but a page view has one path.
+func (f *filterReading) advise(m *misreading, missed []*recordedName) {
+	var added []string
+	whole, onlyPaths := true, true
+	for _, n := range missed {
+		added = append(added, n.name)
+		whole = whole && f.spellsWhole(n.ofName) && !isPattern(n.name)
+		onlyPaths = onlyPaths && spelling.IsURL(n.name)
 	}
-	slices.Sort(added)
-	m.advice, m.button = "add "+quotedAll(added)+" to its names", "Add the other names"
-	m.changes = []audience.EditChange{f.site.set(f.member, plainList(slices.Concat(f.match.Names, added)))}
-	return true
-}
-
-// selectByPath suggests comparing the property path, if the filter lists only paths and misses pages that have names.
-// Unlike a list of those names, that stays right when another page gets one of them.
-func (f *filterReading) selectByPath(m *misreading, meant, others []*recordedName) bool {
-	byName := slices.ContainsFunc(f.match.Names, func(name string) bool { return !spelling.IsURL(name) })
-	taken := f.match.CEL != "" || slices.ContainsFunc(f.match.Where, func(w audience.Comparison) bool { return w.Path == "path" })
-	if byName || taken || !slices.ContainsFunc(meant, f.onlyByPath) {
-		return false
+	added = sortedSet(added)
+	sentUnderOneName := onlyPaths || (!m.matches && len(added) == 1)
+	switch {
+	case slices.ContainsFunc(missed, f.onlyByPath):
+		m.stateFact(`a page that has a name is selected by it, and by its path only with page: "*" and a where on path`)
+	case !whole:
+		m.stateFact("a prefix is compared exactly")
+	case len(added) > spellingsMax:
+		m.fixSender()
+	case !f.ignoresRepeats && !sentUnderOneName:
+		m.stateFact("only listed names count, and an event that is sent under two of them would count twice")
+		renamed := m.counts.missed.count > 2*len(added)*m.counts.written // too many to be second copies
+		m.doubtful = !renamed
+	default:
+		m.advice, m.button = "add "+quotedAll(added)+" to its names", "Add the other names"
+		m.changes = []audience.EditChange{f.site.set(f.member, plainList(slices.Concat(f.match.Names, added)))}
 	}
-	paths := Names(slices.Clone(f.match.Names))
-	for _, n := range meant {
-		path := f.spelled(n.ofPath)
-		if !n.isProperty || path == "" || len(paths) > len(f.match.Names)+spellingsMax {
-			return false
-		}
-		if !paths.Has(n.path) {
-			paths = append(paths, path)
-		}
-	}
-	op, operand, written := pathOperator(paths)
-	if op == "" || slices.ContainsFunc(others, func(n *recordedName) bool { return paths.Has(n.path) }) {
-		return false
-	}
-	m.advice, m.button = fmt.Sprintf(`write page: "*" with where: {path: {%s: %s}}`, op, written), "Find the page by its path"
-	m.changes = []audience.EditChange{f.site.set(f.member, "*"), f.site.at("where", "path").set(string(op), operand)}
-	return true
-}
-
-// pathOperator returns the operator that selects the same texts as some names, or "" if there is none.
-func pathOperator(paths Names) (op audience.Op, operand any, written string) {
-	if !slices.ContainsFunc(paths, isPattern) {
-		return audience.OpIn, plainList(paths), "[" + quotedAll(paths) + "]"
-	}
-	if prefix, _ := audience.NamePrefix(paths[0]); len(paths) == 1 {
-		return audience.OpStartsWith, prefix, quoted(prefix)
-	}
-	var parts []string
-	for _, path := range paths {
-		prefix, pattern := audience.NamePrefix(path)
-		part := regexp.QuoteMeta(prefix)
-		if !pattern {
-			part += "$"
-		}
-		parts = append(parts, part)
-	}
-	expr := "^(" + strings.Join(parts, "|") + ")"
-	if len(expr) > audience.PatternMax {
-		return "", nil, ""
-	}
-	return audience.OpMatches, expr, quoted(expr)
 }
 
 // namesPath reports whether a match selects a page by its path.

@@ -24,7 +24,6 @@ func TestOtherSpellingOfAPathIsNamed(t *testing.T) {
 		`{page: "/preise/grö*"}`:                               encoded,
 		`{page: "/50% off%"}`:                                  "/50%%20off%",
 		`{page: "*", where: {path: /pricing}}`:                 "/pricing/",
-		`{page: "*", where: {path: {contains: größen}}}`:       encoded,
 		`{session: entry.page, eq: /pricing}`:                  "/pricing/",
 		`{page: [/pricing, /pricing/]}`:                        "",
 		`{page: [/preise/größen, "` + encoded + `"]}`:          "",

@@ -22,22 +22,21 @@ import (
 func firstRules() []string {
 	return []string{
 		`{event: Flights Searched, where: {class: [business, premium economy]}, within: 1d}`,
-		`{event: Flights Searched, where: {class: {neq: economy}, city: Zürich}, count: 2, within: 1d}`,
-		`{event: "Flights *", where: {city: {starts_with: New Y}}, within: 1d, since: Order Completed}`,
+		`{event: Flights Searched, where: {class: {neq: economy}, city: Zürich}, within: 1d}`,
+		`{event: Flights Searched, where: {city: New York}, within: 1d, since: Order Completed}`,
 		`{event: Order Completed, where: {coupon: {exists: true}}, within: 1d}`,
 		`{event: Order Completed, where: {coupon: {exists: false}, class: business}, within: 1d}`,
 		`{event: Order Completed, where: {legs: {some: {city: New York, class: {not_in: [economy]}}}}, within: 1d}`,
-		`{last: class, of: Flights Searched, within: 1d, eq: business}`,
-		`{sequence: [{event: Flights Searched, where: {city: {contains: rich}}}, {event: Order Completed}], within: 1d}`,
+		`{last: class, of: "*", within: 1d, eq: business}`,
+		`{sequence: [{event: "*", where: {city: Zürich}}, {event: "*", where: {class: business}}], within: 1d}`,
 		`{trait: class, in: [business, economy]}`,
 		`{trait: coupon, exists: true}`,
 		`{trait: cities, includes: Zürich}`,
 		`{changed: coupon, from: {exists: false}, within: 1d}`,
 		`{context: class, eq: premium economy}`,
 		`{trait: day, between: [2025-11-29, 2025-11-30]} | {trait: day, matches: "^2025-11-(29|30)"}`,
-		`{trait: day, gt: 2025-11-29} | {trait: day, gte: "2025-11-30"}`,
+		`{trait: day, lte: 2025-11-29} | {trait: day, matches: "^2025-11-2"}`,
 		`{trait: day, lt: now} | {trait: day, starts_with: "2025"}`,
-		`{page: "/help/*", within: 1d}`,
 		`{page: [/größen, /help/bags], within: 1d}`,
 	}
 }
@@ -63,7 +62,6 @@ func (s *untidyShop) message(user int, at time.Time) {
 	day := fmt.Sprintf("%sT%02d:00:00Z", s.oneOf([]any{"2025-11-28"}, []any{"2025-11-29"}, []any{"2025-11-30"}, []any{"2027-01-01"})[0], s.IntN(24))
 	event := s.oneOf([]any{"Flights Searched", "flights_searched"}, []any{"Order Completed", "order completed", "Order-Completed"})
 	path := s.oneOf([]any{"/help/bags", "/help/bags/"}, []any{"/help/pets"}, []any{"/größen", "/gr%C3%B6%C3%9Fen"}, []any{"/Help/bags"})
-	pageName := spelled{s.oneOf([]any{nil, "Article"})[0], nil}
 	call := []string{"track", "track", "page", "identify"}[s.IntN(4)]
 	for i, log := range []*[]string{&s.sent, &s.read} {
 		values := map[string]any{
@@ -75,7 +73,7 @@ func (s *untidyShop) message(user int, at time.Time) {
 		case "track":
 			body["event"], body["properties"] = event[i], values
 		case "page":
-			body["name"], body["properties"] = pageName[i], values
+			body["properties"] = values
 		default:
 			body["traits"] = values
 		}

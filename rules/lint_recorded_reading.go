@@ -5,13 +5,16 @@ import (
 	"strconv"
 
 	"github.com/usher-audiences/usher/internal/base/spelling"
+	"github.com/usher-audiences/usher/internal/repeats"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // secondReading reads conditions as a person would, and collects the recorded values on which that differs from
-// evaluation. A person ignores how a value or name is spelled, takes a blank value for a missing one, compares dates
-// as dates, and knows a page by its name or its path. Its memory does not grow with the messages.
+// evaluation. A person ignores how a value or name is spelled, takes a blank value for a missing one, includes a
+// range's last day, and knows a page by its path. Its memory does not grow with the messages.
+//
+// A finding has an edit only if that needs no guess at the author's intent: see TestAdviceLeavesRightRulesAlone.
 type secondReading struct {
 	filters  []*filterReading
 	ofEvents []*comparisonReading // of context and sessions
@@ -135,7 +138,9 @@ func (b *readingBuilder) condition(c audience.Condition, at site) (known bool) {
 		}
 	case *audience.Count:
 		at = at.times(effectOfMore(c.Count))
-		b.filter(&c.Match, at).wantGroups(c.Per)
+		f := b.filter(&c.Match, at)
+		f.wantGroups(c.Per)
+		f.ignoresRepeats = repeats.TestsPresence(c.Count)
 		b.since(c.Since, at)
 	case *audience.Aggregate:
 		b.aggregate(c, at)
@@ -183,7 +188,7 @@ func effectOfMore(operators []audience.Operator) int {
 
 func (b *readingBuilder) since(m *audience.Match, at site) {
 	if m != nil {
-		b.filter(m, at.at("since").times(-1))
+		b.filter(m, at.at("since").times(-1)).ignoresRepeats = true
 	}
 }
 

@@ -98,7 +98,6 @@ func misreadSpellings() []misreadCase {
 		{`{trait: v, eq: a b}`, untidy, `the trait v misses 2 of 3 values, such as " a b": write in: ["a b", " a b", "A_B"]`},
 		{`{trait: v, in: [a b, C]}`, untidy, `the trait v misses 3 of 4 values, such as " a b": add " a b", "A_B" to the list, and add ci: true`},
 		{`{trait: v, eq: Zürich}`, valuesOf("v", `"Zu\u0308rich"`), `the trait v misses 1 of 1 values, such as "Zu\u0308rich": write in: ["Zürich", "Zu\u0308rich"]`},
-		{`{trait: v, contains: a b}`, untidy, `the trait v misses 1 of 3 values, such as "A_B": write matches: "(a b|A_B)" in place of contains`},
 		{`{trait: v, in: [aB3xK9, pro]}`, plans, `the trait v misses 2 of 3 values, such as "PRO": add "PRO" to the list`},
 	}
 }
@@ -106,7 +105,6 @@ func misreadSpellings() []misreadCase {
 func misreadBlanksDatesAndNames() []misreadCase {
 	blanks := valuesOf("v", `"x"`, `""`, `" "`, `[]`, `""`)
 	days := valuesOf("v", `"2025-11-10T14:00:00Z"`, `"2025-11-30T14:00:00Z"`, `"2099-01-01"`)
-	blog := []string{pageCall("", "/blog/"), pageCall("Article", "/blog/boots")}
 	return []misreadCase{
 		{
 			`{event: A, where: {v: {exists: true}}}`, blanks,
@@ -123,11 +121,11 @@ func misreadBlanksDatesAndNames() []misreadCase {
 		},
 		{
 			`{trait: v, between: [2025-11-01, 2025-11-30]}`, days,
-			`the trait v misses 1 of 2 values, such as "2025-11-30T14:00:00Z": write after: 2025-10-31T23:59:59.999Z, before: 2025-12-01T00:00:00Z in place of between`,
+			`the trait v misses 1 of 2 values, such as "2025-11-30T14:00:00Z": write gte: 2025-11-01, lt: 2025-12-01 in place of between`,
 		},
 		{
-			`{trait: v, after: 2025-11-30}`, days,
-			`the trait v wrongly matches 1 of 2 values, such as "2025-11-30T14:00:00Z", so people enter wrongly: write after: 2025-11-30T23:59:59.999Z`,
+			`{trait: v, lte: 2025-11-30}`, valuesOf("v", `"2025-11-30T20:00:00-08:00"`, `"2025-12-01T01:00:00+09:00"`),
+			`the trait v misses 1 of 1 values, such as "2025-11-30T20:00:00-08:00": write lt: 2025-12-01 in place of lte`,
 		},
 		{
 			`{trait: v, lt: now}`, days,
@@ -135,21 +133,9 @@ func misreadBlanksDatesAndNames() []misreadCase {
 		},
 		{`{trait: v, gt: now}`, days, `the trait v misses 1 of 1 values, such as "2099-01-01": write within_next: 36500d in place of gt`},
 		{`{event: Order Paid}`, []string{`"event":"order_paid"`}, `event Order Paid misses 1 of 1 events, such as "order_paid": add "order_paid" to its names`},
-		{`{event: "Order *"}`, []string{`"event":"order_paid"`}, `event Order * misses 1 of 1 events, such as "order_paid": add "order_*" to its names`},
+		{`{event: A, count: 2}`, []string{`"event":"a"`}, `event A misses 1 of 1 events, such as "a": add "a" to its names`},
 		{`{screen: Home}`, []string{`"type":"screen","name":"home"`}, `screen Home misses 1 of 1 views, such as "home": add "home" to its names`},
-		{
-			`{page: "/blog/*"}`, blog,
-			`page /blog/* misses 1 of 2 views, such as those named "Article": write page: "*" with where: {path: {starts_with: "/blog/"}}`,
-		},
-		{
-			`{page: /a}`, []string{`"type":"page","name":"A","context":{"page":{"url":"https://example.com/a/"}}`},
-			`page /a misses 1 of 1 views, such as those named "A": add "A" to its names`,
-		},
-		{`{page: Home}`, []string{pageCall("Home", "/"), pageCall("", "/")}, `page Home misses 1 of 2 views, such as "/": add "/" to its names`},
-		{
-			`{page: Our Plans}`, []string{pageCall("", "/our-plans"), pageCall("", "/our-plans/"), pageCall("Buy", "/our-plans"), pageCall("", "/a")},
-			`page Our Plans misses 3 of 3 views, such as "/our-plans": add "/our-plans", "/our-plans/", "Buy" to its names`,
-		},
+		{`{page: /a, count: 2}`, []string{pageCall("", "/a"), pageCall("", "/a/")}, `page /a misses 1 of 2 views, such as "/a/": add "/a/" to its names`},
 	}
 }
 
@@ -217,6 +203,50 @@ func TestRightRuleOnUntidyDataHasNoMisreading(t *testing.T) {
 	}
 }
 
+// Each rule is right on its messages, and some plausible edit would make it wrong. Add a row for each new kind of edit.
+func TestAdviceLeavesRightRulesAlone(t *testing.T) {
+	t.Parallel()
+	shoes := valuesOf("v", `"Men's Shoes"`, `"Women's Shoes"`, `"mentor"`)
+	tags := valuesOf("v", `[]`, `["vip"]`, `""`)
+	days := valuesOf("v", `"2026-11-26T20:00:00-08:00"`, `"2026-11-27T10:00:00-08:00"`, `"2026-11-27T20:00:00-08:00"`)
+	checkout := []string{pageCall("", "/checkout"), pageCall("Order Confirmation", "/checkout")}
+	twice := []string{`"event":"Order Completed","properties":{"v":1}`, `"event":"order_completed","properties":{"v":1}`}
+	for _, tc := range []struct {
+		when   string
+		bodies []string
+		notes  int
+	}{
+		{`{event: A, where: {v: {contains: Men}}}`, shoes[:4], 0},
+		{`{trait: v, not_contains: Men}`, shoes[:4], 0},
+		{`{trait: v, starts_with: Men}`, shoes, 1},
+		{`{trait: room_id, eq: A1}`, valuesOf("room_id", `"A1"`, `"a1"`), 1},
+		{`{changed: v, to: vip, within: 1d}`, tags, 0},
+		{`{changed: v, from: {exists: true}, to: vip, within: 1d}`, tags, 0}, // as it is stored
+		{`{changed: v, from: vip, within: 1d}`, tags, 0},
+		{`{changed: v, within: 1d}`, tags, 0},
+		{`{trait: v, after: 2026-11-27, before: 2026-12-01}`, days, 0},
+		{`{trait: v, gte: 2026-11-27, lt: 2026-11-28}`, days, 0},
+		{`{trait: v, gt: 2026-11-27}`, days, 0},
+		{`{trait: v, between: [2026-11-27, 9999-12-31]}`, days, 0},
+		{`{page: Order Confirmation}`, checkout, 0},
+		{`{page: /checkout}`, checkout, 1},
+		{`{event: Order Completed, count: 2}`, twice, 1},
+		{`{event: Order Completed, count: {eq: 1}}`, twice, 1},
+		{`{sum: v, of: Order Completed, gte: 2}`, twice, 1},
+		{`{formula: n > 1, with: {n: {event: Order Completed}}}`, twice, 1},
+		{`{sequence: [{event: Order Completed}, {absent: Order Completed, for: 1m}]}`, twice, 2},
+		{`{event: "Order *"}`, []string{`"event":"Order Completed"`, `"event":"order_form_viewed"`}, 1},
+	} {
+		got := show(t, NewSightings(parseRule(t, tc.when)), tc.bodies...).Findings()
+		advises := func(d audience.Diagnostic) bool {
+			return !d.Note || d.Edit != nil || strings.Contains(d.Message, "wrongly")
+		}
+		if len(got) != tc.notes || slices.ContainsFunc(got, advises) {
+			t.Errorf("%s: got %v, want only %d notes, without edits", tc.when, got, tc.notes)
+		}
+	}
+}
+
 func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 	t.Parallel()
 	var padded []string
@@ -232,11 +262,13 @@ func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 		{`{trait: v, eq: pro}`, plans, "strict with an edit"},
 		{`{trait: v, eq: pro, ci: true}`, plans, "lenient with an edit"},
 		{`{event: A}`, []string{`"event":"A"`, `"event":"a"`}, "lenient with an edit"},
-		{`{trait: hotel_id, eq: H1}`, valuesOf("hotel_id", `"H1"`, `"h1"`), "note with an edit"},
+		{`{event: A, count: 2}`, []string{`"event":"A"`, `"event":"a"`, `"event":"a"`, `"event":"a"`}, "lenient"},
+		{`{trait: hotel_id, eq: H1}`, valuesOf("hotel_id", `"H1"`, `"h1"`), "note"},
 		{`{trait: v, gt: now}`, valuesOf("v", `"9999-12-31"`), "strict"},
 		{`{last: v, of: A, lt: now}`, valuesOf("v", `"2099-12-31"`), "strict"},
 		{`{trait: v, eq: a}`, padded, "note"},
-		{`{trait: v, not_contains: a b}`, valuesOf("v", `"a_b"`), "note"},
+		{`{trait: v, not_contains: shoe}`, valuesOf("v", `"Red Shoes"`), "note"},
+		{`{trait: v, contains: shoe}`, valuesOf("v", `"Red Shoes"`), "strict"},
 		{`{event: A, per: v, count: 2}`, plans, "note"},
 		{`{event: A, per: v, count: 2}`, valuesOf("v", `""`), "note"},
 		{`{event: A, where: "time > 0.0 && properties.v == 'pro'"}`, plans, "note"},
@@ -250,7 +282,7 @@ func TestOnlyWhatCanBeMarkedAsMeantIsStrict(t *testing.T) {
 		}
 		got := "strict"
 		switch d := found[0]; {
-		case d.Note && (d.Edit != nil || strings.Contains(d.Message, "fix the sender") || strings.Contains(d.Message, "lowerAscii()")):
+		case d.Note:
 			got = "note"
 		case d.Lenient:
 			got = "lenient"
@@ -342,8 +374,8 @@ func TestSecondReadingRetainsLittle(t *testing.T) {
 	if want := []int{recordedNamesMax, groupValuesMax, spellingsMax}; !slices.Equal(got, want) {
 		t.Errorf("got %v names, groups and examples, want %v", got, want)
 	}
-	if found := s.Misreadings(); len(found) != 1 || !strings.Contains(found[0].Message, "10010 of 10010") || found[0].Edit == nil {
-		t.Errorf("got %v, want all values counted, and an edit", found)
+	if found := s.Misreadings(); len(found) != 1 || !strings.Contains(found[0].Message, "10010 of 10010") {
+		t.Errorf("got %v, want all values counted", found)
 	}
 	r.spent = workMax
 	show(t, s, bodies[:1000]...)

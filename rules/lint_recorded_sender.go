@@ -115,7 +115,7 @@ func (r *senderReading) event(ev *Event, name *recordedName, decoded func() map[
 	}
 	r.clients.add(ev, from)
 	unsigned := device != nil && ev.UserID == ""
-	orderProperty := orderPropertyOf(ev)
+	orderProperty, order := orderOf(ev)
 	if !unsigned && orderProperty == "" {
 		return
 	}
@@ -134,7 +134,7 @@ func (r *senderReading) event(ev *Event, name *recordedName, decoded func() map[
 	if orderProperty == "" {
 		return
 	}
-	resent := r.isResent(ev, at)
+	resent := r.isResent(ev, order, at)
 	for _, f := range selecting {
 		f.orders++
 		if resent && f.inflatable {
@@ -177,24 +177,35 @@ func (r *senderReading) device(ev *Event, at int64) *recordedDevice {
 	return d
 }
 
-// orderPropertyOf returns the property that has the id of an event's order, or "".
-func orderPropertyOf(ev *Event) string {
+// orderOf returns the path of the id of an event's order, or "", and the JSON object that describes the order.
+// GA4's export has that under ecommerce, beside columns that differ for each request.
+func orderOf(ev *Event) (path, order string) {
 	for _, property := range repeats.OrderProperties() {
-		if ev.Call == audience.Track && strings.Contains(ev.body, property) {
-			if id := valueAt(memberAt(memberAt(ev.body, "properties"), property)); id.kind == numberValue || id.text != "" {
-				return property
-			}
+		if ev.Call != audience.Track || !strings.Contains(ev.body, property) {
+			continue
+		}
+		properties := memberAt(ev.body, "properties")
+		if isOrderID(memberAt(properties, property)) {
+			return property, properties
+		}
+		if ecommerce := memberAt(properties, "ecommerce"); isOrderID(memberAt(ecommerce, property)) {
+			return "ecommerce." + property, ecommerce
 		}
 	}
-	return ""
+	return "", ""
+}
+
+func isOrderID(text string) bool {
+	id := valueAt(text)
+	return id.kind == numberValue || (id.text != "" && id.text != "(not set)") // GA4's word for none
 }
 
 // isResent records an order, and reports whether it counts although its sender has just sent the same.
-func (r *senderReading) isResent(ev *Event, at int64) bool {
+func (r *senderReading) isResent(ev *Event, order string, at int64) bool {
 	if r.orders == nil || len(r.orders) == ordersMax {
 		r.orders = make(map[string]sentOrder)
 	}
-	key := digestOf(string(ev.Key), ev.Name, fmt.Sprint(objectAt(memberAt(ev.body, "properties")))) // prints in key order
+	key := digestOf(string(ev.Key), ev.Name, fmt.Sprint(objectAt(order))) // prints in key order
 	this := sentOrder{at: at, retryID: digestOf(ev.RetryID()), dedupID: digestOf(ev.DedupID), public: ev.Public}
 	last, seen := r.orders[key]
 	r.orders[key] = this

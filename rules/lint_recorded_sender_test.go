@@ -101,9 +101,8 @@ func TestClientWithItsOwnNameIsNoted(t *testing.T) {
 		{`{event: Order Completed}`, slices.Concat(sentBy("js", "", `"event":"Order Completed"`+order), server), ""},
 	})
 	got := senderNotes(t, `{event: Run Completed}`, false, runs)
-	const want = `[when event] [Run Completed Run Finished]`
-	if len(got) != 1 || got[0].Edit == nil || fmt.Sprint(got[0].Edit.Changes[0].Path, got[0].Edit.Changes[0].Value) != want {
-		t.Errorf("got %+v, want the edit %s", got, want)
+	if len(got) != 1 || got[0].Edit != nil {
+		t.Errorf("got %+v, want a note without an edit", got)
 	}
 }
 

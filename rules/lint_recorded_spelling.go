@@ -5,17 +5,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/usher-audiences/usher/internal/base/spelling"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// spellingReader takes all spellings of an operand for that operand.
+// spellingReader takes all spellings of an operand for that operand. It reads only the operators that compare whole values.
 type spellingReader struct {
 	c         *comparisonReading
 	operators []*spelledOperator
-	loose     comparison // in which contains and the like find each spelling
 	folded    comparison // with ci: true
 	// caseMatters says that ci: true would take a value that is not meant.
 	caseMatters bool
@@ -26,9 +24,8 @@ type spellingReader struct {
 // spelledOperator is an operator with text operands, and the other spellings of them that were recorded.
 type spelledOperator struct {
 	*audience.Operator
-	exact   map[string]bool
-	byKey   map[string]string // the operands, if it compares whole values
-	pattern *regexp.Regexp    // finds the operand, if it compares parts
+	exact map[string]bool
+	byKey map[string]string // the operands
 	// byCase has the spellings that ci: true would take, and other the rest.
 	byCase, other examples
 }
@@ -88,36 +85,26 @@ func listingOperator(op audience.Op) audience.Op {
 	}
 }
 
-func comparesParts(op audience.Op) bool {
-	return op == audience.OpContains || op == audience.OpNotContains || op == audience.OpStartsWith || op == audience.OpEndsWith
-}
-
 // newSpellingReader returns nil if the comparison has no text that can be spelled differently.
 func newSpellingReader(c *comparisonReading, named namedOperands) reader {
-	r := &spellingReader{c: c, loose: slices.Clone(c.written), caseMatters: c.hasRef}
+	r := &spellingReader{c: c, caseMatters: c.hasRef}
 	for i := range c.of.Operators {
 		o := &spelledOperator{Operator: &c.of.Operators[i], exact: make(map[string]bool), byKey: make(map[string]string)}
 		for _, text := range textOperands(o.Operator) {
 			o.exact[text] = true
 			key := spelling.Key(c.field, text)
-			_, isDate := dateOperand(text)
 			switch {
-			case key == "", isDate:
+			case key == "":
 			case named.tellsApart(key, namedOperand{text, o.Operator}):
 				r.caseMatters = true
 			case listingOperator(o.Op) != "":
 				o.byKey[key] = text
 				r.caseMatters = r.caseMatters || spelling.KeepsCase(c.field, text)
-			case comparesParts(o.Op):
-				o.pattern = r.partPattern(o.Op, text)
-			default: // a pattern or a bound
+			default: // a part, a pattern or a bound
 				r.caseMatters = true
 			}
 		}
-		if o.pattern != nil {
-			r.loose[i].op, r.loose[i].pattern = audience.OpMatches, o.pattern
-		}
-		if o.pattern != nil || len(o.byKey) > 0 {
+		if len(o.byKey) > 0 {
 			r.operators = append(r.operators, o)
 		}
 	}
@@ -126,72 +113,6 @@ func newSpellingReader(c *comparisonReading, named namedOperands) reader {
 	}
 	r.folded, _ = prepareComparison(&audience.Comparison{Operators: c.of.Operators, IgnoreCase: true})
 	return r
-}
-
-// acronymMax is the length up to which a part in capitals keeps them: US is no part of "business".
-const acronymMax = 3
-
-// partPattern returns a pattern that finds each spelling of the operand of contains or the like, or nil.
-func (r *spellingReader) partPattern(op audience.Op, part string) *regexp.Regexp {
-	field := r.c.field
-	name := strings.ToLower(field[strings.LastIndexAny(field, "._")+1:])
-	inURL := spelling.IsURL(part) || slices.Contains([]string{"path", "url", "page", "referrer", "href"}, name)
-	acronym := utf8.RuneCountInString(part) <= acronymMax && part != strings.ToLower(part) && part == strings.ToUpper(part)
-	keepsCase := inURL || acronym || spelling.KeepsCase(field, part)
-	r.caseMatters = r.caseMatters || keepsCase
-
-	expr := wordsPattern(part, !spelling.KeepsSeparators(field, part))
-	if inURL {
-		expr = urlPattern(part, op == audience.OpEndsWith)
-	}
-	if !keepsCase || r.c.of.IgnoreCase {
-		expr = "(?i:" + expr + ")"
-	}
-	switch op {
-	case audience.OpStartsWith:
-		expr = `^\s*` + expr
-	case audience.OpEndsWith:
-		expr += `\s*$`
-	}
-	pattern, _ := regexp.Compile(expr) // nil if it is too large
-	return pattern
-}
-
-// wordsPattern matches a text in any composition and, if asked, with any separator between its words.
-func wordsPattern(text string, anySeparator bool) string {
-	var forms []string
-	for _, form := range []string{text, spelling.Composed(text), spelling.Decomposed(text)} {
-		var b strings.Builder
-		runes := []rune(form)
-		for i, r := range runes {
-			if anySeparator && spelling.Joins(runes, i) {
-				b.WriteString("[ _-]")
-			} else {
-				b.WriteString(regexp.QuoteMeta(string(r)))
-			}
-		}
-		forms = append(forms, b.String())
-	}
-	return "(?:" + strings.Join(slices.Compact(forms), "|") + ")"
-}
-
-// urlPattern matches a part of a URL, also as browsers encode it. The last part may differ by a final slash.
-func urlPattern(part string, last bool) string {
-	decoded, slash := spelling.Decoded(part), ""
-	if bare := strings.TrimSuffix(decoded, "/"); last && bare != "" {
-		decoded, slash = bare, "/?"
-	}
-	var b strings.Builder
-	for _, r := range decoded {
-		plain := regexp.QuoteMeta(string(r))
-		if r > ' ' && r < utf8.RuneSelf {
-			b.WriteString(plain)
-			continue
-		}
-		encoded := strings.ReplaceAll(fmt.Sprintf(" % X", string(r)), " ", "%")
-		fmt.Fprintf(&b, "(?:%s|(?i:%s))", plain, encoded)
-	}
-	return "(?:" + regexp.QuoteMeta(part) + "|" + b.String() + slash + ")"
 }
 
 func (r *spellingReader) means(x *value, now int64) bool {
@@ -208,7 +129,7 @@ func (r *spellingReader) means(x *value, now int64) bool {
 		}
 		respelled.more = members
 	}
-	return r.loose.holds(&respelled, now)
+	return r.c.written.holds(&respelled, now)
 }
 
 // respell returns the operand of which a text is another spelling, or else the text.
@@ -243,14 +164,9 @@ func (r *spellingReader) observe(x *value, written, meant bool, now int64) {
 	}
 }
 
-// record notes a text, or a part of it, that is another spelling of an operand.
+// record notes a text that is another spelling of an operand.
 func (o *spelledOperator) record(c *comparisonReading, text string) {
-	var operand string
-	if o.pattern != nil {
-		operand, text = o.Operand.(string), o.pattern.FindString(text)
-	} else {
-		operand = o.byKey[spelling.Key(c.field, text)]
-	}
+	operand := o.byKey[spelling.Key(c.field, text)]
 	switch {
 	case operand == "", text == "", o.exact[text]:
 	case len(text) > audience.StringMax:
@@ -272,13 +188,11 @@ func (r *spellingReader) advise(m *misreading) bool {
 			shown = append(shown, quoted(clipShown(text)))
 		}
 	}
-	if spelling.NamesID(r.c.field) && m.matches && !other {
-		if r.mixedIDs {
-			return false
-		}
-		m.doubtful = true // both are recorded, and may be two ids
-	}
 	m.nameAll(shown, unnamed)
+	if spelling.NamesID(r.c.field) && m.matches && !other {
+		m.stateFact("ids that differ in case are different ids")
+		return !r.mixedIDs
+	}
 
 	var steps []string
 	addsCase := byCase && !r.caseMatters
@@ -288,7 +202,7 @@ func (r *spellingReader) advise(m *misreading) bool {
 			continue
 		}
 		step, changes := o.listing(r.c, added)
-		if !complete || len(changes) == 0 || (o.pattern != nil && slices.ContainsFunc(m.changes, setsPattern)) {
+		if !complete || len(changes) == 0 {
 			m.fixSender()
 			return true
 		}
@@ -323,10 +237,6 @@ func (r *spellingReader) showLongForm(m *misreading) {
 	}
 }
 
-func setsPattern(c audience.EditChange) bool {
-	return c.Path[len(c.Path)-1] == string(audience.OpMatches)
-}
-
 // spellingsToList returns the spellings that an edit must add, and whether those are all.
 func (o *spelledOperator) spellingsToList(addsCase bool) (added []string, complete bool) {
 	if !addsCase {
@@ -342,34 +252,54 @@ func (o *spelledOperator) spellingsToList(addsCase bool) (added []string, comple
 
 // listing returns the edit that makes the operator take further spellings. It has no changes if there is none.
 func (o *spelledOperator) listing(c *comparisonReading, added []string) (step string, changes []audience.EditChange) {
-	replace := func(op audience.Op, operand any, written string) (string, []audience.EditChange) {
-		if c.has(op) {
-			return "", nil
-		}
-		return fmt.Sprintf("write %s: %s", op, written), []audience.EditChange{c.site.set(string(o.Op), nil), c.site.set(string(op), operand)}
-	}
 	switch op := listingOperator(o.Op); {
-	case o.Op == audience.OpNotContains, o.Op == audience.OpIncludesAll:
+	case op == audience.OpIncludesAll:
 		return "", nil
 	case op == o.Op:
 		return "add " + quotedAll(added) + " to the list", []audience.EditChange{c.site.set(string(op), slices.Concat(o.Values(), plainList(added)))}
-	case op != "":
-		all := append(textOperands(o.Operator), added...)
-		return replace(op, plainList(all), "["+quotedAll(all)+"]")
-	}
-	var parts []string
-	for _, part := range append(textOperands(o.Operator), added...) {
-		parts = append(parts, regexp.QuoteMeta(part))
-	}
-	expr := "(" + strings.Join(parts, "|") + ")"
-	switch o.Op {
-	case audience.OpStartsWith:
-		expr = "^" + expr
-	case audience.OpEndsWith:
-		expr += "$"
-	}
-	if len(expr) > audience.PatternMax {
+	case c.has(op):
 		return "", nil
+	default:
+		all := append(textOperands(o.Operator), added...)
+		changes = []audience.EditChange{c.site.set(string(o.Op), nil), c.site.set(string(op), plainList(all))}
+		return fmt.Sprintf("write %s: [%s]", op, quotedAll(all)), changes
 	}
-	return replace(audience.OpMatches, expr, quoted(expr)+" in place of "+string(o.Op))
+}
+
+// partReader finds the operand of contains or the like in another case, where it begins a word: shoe in "Red Shoes".
+// It has no edit, because ci: true would also find Men in "Women".
+type partReader struct {
+	written, folded comparison
+	atWord          *regexp.Regexp
+}
+
+// newPartReader returns nil unless the comparison is one such operator, and case matters to it.
+func newPartReader(c *comparisonReading) reader {
+	o := c.of.Operators[0]
+	ofParts := []audience.Op{audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith}
+	if len(c.of.Operators) > 1 || c.of.IgnoreCase || !slices.Contains(ofParts, o.Op) {
+		return nil
+	}
+	atWord, err := regexp.Compile(`(?i)(^|\PL)` + regexp.QuoteMeta(o.Operand.(string)))
+	if err != nil {
+		return nil
+	}
+	folded, _ := prepareComparison(&audience.Comparison{Operators: c.of.Operators, IgnoreCase: true})
+	return &partReader{written: c.written, folded: folded, atWord: atWord}
+}
+
+func (r *partReader) means(x *value, now int64) bool {
+	for member := range x.scalars {
+		if !spelling.IsURL(member.text) && r.atWord.MatchString(member.text) {
+			return r.folded.holds(x, now)
+		}
+	}
+	return r.written.holds(x, now)
+}
+
+func (r *partReader) observe(*value, bool, bool, int64) {}
+
+func (r *partReader) advise(m *misreading) bool {
+	m.stateFact("case matters without ci: true")
+	return true
 }

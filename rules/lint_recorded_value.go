@@ -25,6 +25,8 @@ type valueCheck struct {
 	found        int           // how often there was a value
 	uncomparable int           // how often it could not be compared
 	held         bool
+	anyValue     bool    // every value sets held
+	listed       bool    // some value was a list
 	failed       samples // values that did not satisfy it
 	badSamples   samples // values that could not be compared
 }
@@ -101,6 +103,7 @@ func (v *valueCheck) take(body map[string]any, now int64) bool {
 		x := path.in(body)
 		if x.kind != missingValue {
 			v.found++
+			v.listed = v.listed || x.kind == listValue
 		}
 		if v.compare.uncomparable(&x) && !x.blank() { // a blank stands for a missing value, and fails as one
 			v.uncomparable++
@@ -114,7 +117,7 @@ func (v *valueCheck) take(body map[string]any, now int64) bool {
 			v.failed.add("", &x)
 		}
 	}
-	v.held = v.held || holds
+	v.held = v.held || holds || (v.anyValue && v.found > 0)
 	return holds
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/usher-audiences/usher/internal/celfunc"
@@ -40,6 +41,8 @@ type celExpression struct {
 	audience.Expression
 	test  *celTest // nil if it does not compile
 	paths []string // that it reads, such as properties.a.b
+	// mentioned also has the paths that it can do without, as in has(properties.a), and those in brackets.
+	mentioned []string
 }
 
 // celLinter analyses expressions, each text once.
@@ -62,6 +65,7 @@ func (j *celLinter) expression(text string) *celExpression {
 		return x // Compile reports the error
 	}
 	x.paths = celPaths(checked.NativeRep().Expr())
+	x.mentioned = celMentions(checked.NativeRep().Expr())
 	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
 		x.Expression = j.possibleResults(checked)
 	}
@@ -139,4 +143,37 @@ func celPath(e ast.Expr) (string, bool) {
 		return path + "." + s.FieldName(), ok && !s.IsTestOnly()
 	}
 	return "", false
+}
+
+// celMentions returns the members of the event's objects that an expression names in any form.
+func celMentions(root ast.Expr) (paths []string) {
+	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		if path, ok := celMention(e); ok && strings.Contains(path, ".") {
+			paths = append(paths, path)
+		}
+	}))
+	return paths
+}
+
+// celMention is [celPath] that also reads has(a.b), a.?b, a['b'], a[?'b'] and 'b' in a.
+func celMention(e ast.Expr) (string, bool) {
+	if e.Kind() == ast.SelectKind {
+		path, ok := celMention(e.AsSelect().Operand())
+		return path + "." + e.AsSelect().FieldName(), ok
+	}
+	if e.Kind() != ast.CallKind {
+		return celPath(e)
+	}
+	var object, key ast.Expr
+	switch args := e.AsCall().Args(); e.AsCall().FunctionName() {
+	case operators.OptSelect, operators.Index, operators.OptIndex:
+		object, key = args[0], args[1]
+	case operators.In:
+		key, object = args[0], args[1]
+	default:
+		return "", false
+	}
+	name, isText := key.AsLiteral().(types.String)
+	path, ok := celMention(object)
+	return path + "." + string(name), ok && isText
 }

@@ -11,7 +11,7 @@ func Inflate(d *audience.Definition, c audience.Condition) bool {
 	switch c := c.(type) {
 	case *audience.Count:
 		isGoal := d.Goal != nil && c.Place == d.Goal.Match.Place // a user converts once
-		return !isGoal && !testsPresence(c.Count)
+		return !isGoal && !TestsPresence(c.Count)
 	case *audience.Aggregate:
 		return c.Kind == audience.Sum || c.Kind == audience.Avg
 	default:
@@ -19,8 +19,8 @@ func Inflate(d *audience.Definition, c audience.Condition) bool {
 	}
 }
 
-// testsPresence reports whether a count's comparison only tells no event from some.
-func testsPresence(operators []audience.Operator) bool {
+// TestsPresence reports whether a count's comparison only tells no event from some.
+func TestsPresence(operators []audience.Operator) bool {
 	if len(operators) != 1 {
 		return false
 	}

@@ -102,7 +102,7 @@ func (l *linter) userIDPresence(what string, c *Comparison) {
 	if meant.Known {
 		matches = "nobody"
 	}
-	l.report(c.Place, fmt.Sprintf("a call's userId is not a %s: unless you also send it as one, this matches %s", what, matches),
+	l.reportLeniently(c.Place, fmt.Sprintf("a call's userId is not a %s: unless you also send it as one, this matches %s", what, matches),
 		"write {user: "+meant.Needs()+"}")
 }
 

@@ -21,7 +21,8 @@ type Diagnostic struct {
 	Nearest string
 	// Note marks information that needs no change.
 	Note bool
-	// Lenient marks a warning that an author has no way to mark as meant. It does not fail a strict check.
+	// Lenient marks a warning that does not fail a strict check: an author has no way to mark it as meant, or an
+	// earlier release passed the same input.
 	Lenient bool
 	// Edit is the change that ends the finding, or nil.
 	Edit *Edit

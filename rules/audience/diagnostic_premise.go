@@ -12,6 +12,9 @@ const PublicKeyExists Premise = "public-key"
 // LogIsTypical is the premise that enough has been recorded for a missing event or trait to suggest a mistake.
 const LogIsTypical Premise = "typical-log"
 
+// PathHasList is the premise that the path at a finding's place goes through a list.
+const PathHasList Premise = "list"
+
 // TraitIsText is the premise that a file gives a trait of a scope's keys as text. With an empty name, it is the premise
 // that a file gives any of their traits.
 func TraitIsText(scope, trait string) Premise {

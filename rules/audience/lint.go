@@ -146,6 +146,11 @@ func (l *linter) report(at Place, message, remedy string) {
 	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy})
 }
 
+// reportLeniently adds a warning that passes a strict check, as each new one must.
+func (l *linter) reportLeniently(at Place, message, remedy string) {
+	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Lenient: true})
+}
+
 // note adds information that needs no change.
 func (l *linter) note(at Place, message, remedy string) {
 	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Note: true})

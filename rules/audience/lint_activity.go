@@ -18,7 +18,7 @@ func (l *linter) inactivity(d *Definition) {
 	}
 	for _, found := range s.found {
 		within := found.count.Within.written()
-		l.report(found.at, `event: "*" matches only track calls, so users who only view pages or screens count as inactive`,
+		l.reportLeniently(found.at, `event: "*" matches only track calls, so users who only view pages or screens count as inactive`,
 			fmt.Sprintf(`to cover those, write none: [{event: "*", within: %s}, {page: "*", within: %[1]s}, {screen: "*", within: %[1]s}]`, within))
 	}
 }

@@ -187,6 +187,7 @@ func (l *linter) unfilteredRows(c *Aggregate) {
 		if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return w.Path == list || strings.HasPrefix(w.Path, list+".") }) {
 			l.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind),
 				fmt.Sprintf(`to take only some rows, write %s: {formula: "properties.%s.filter(row, ...).map(row, row%s)"}`, c.Kind, list, c.Property[end:]))
+			l.assuming(PathHasList)
 			return
 		}
 	}

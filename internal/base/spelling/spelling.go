@@ -25,9 +25,9 @@ func Key(path, text string) string {
 		return text
 	}
 	runes := []rune(fold(text))
-	if !KeepsSeparators(path, text) {
+	if !keepsSeparators(path, text) {
 		for i := range runes {
-			if Joins(runes, i) {
+			if joins(runes, i) {
 				runes[i] = ' '
 			}
 		}
@@ -51,7 +51,7 @@ func NameWords(name string) string {
 	runes := []rune(fold(norm.NFC.String(name)))
 	for i, r := range runes {
 		beforeDigit := i+1 < len(runes) && unicode.IsDigit(runes[i+1])
-		sign := r == '-' && beforeDigit && !Joins(runes, i)
+		sign := r == '-' && beforeDigit && !joins(runes, i)
 		inNumber := beforeDigit && i > 0 && unicode.IsDigit(runes[i-1])
 		switch {
 		case sign, inNumber:
@@ -105,8 +105,8 @@ func looksGenerated(text string) bool {
 	return innerCapital && innerDigit
 }
 
-// KeepsSeparators reports whether another separator makes a text another value.
-func KeepsSeparators(path, text string) bool {
+// keepsSeparators reports whether another separator makes a text another value.
+func keepsSeparators(path, text string) bool {
 	return strings.Contains(text, "@") || NamesID(path) || KeepsCase(path, text)
 }
 
@@ -122,8 +122,8 @@ func NamesID(path string) bool {
 	return false
 }
 
-// Joins reports whether the character at i is a space, _ or - between two words.
-func Joins(text []rune, i int) bool {
+// joins reports whether the character at i is a space, _ or - between two words.
+func joins(text []rune, i int) bool {
 	separator := text[i] == ' ' || text[i] == '_' || text[i] == '-'
 	return separator && i > 0 && i+1 < len(text) && inWord(text[i-1]) && inWord(text[i+1])
 }
@@ -132,9 +132,6 @@ func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // Composed returns a text with each accent as a part of its letter.
 func Composed(text string) string { return norm.NFC.String(text) }
-
-// Decomposed returns a text with each accent after its letter.
-func Decomposed(text string) string { return norm.NFD.String(text) }
 
 // fold gives the same text for two that [strings.EqualFold] takes as equal.
 func fold(text string) string {

@@ -39,7 +39,10 @@ func AddEditLosses(ctx context.Context, conn *bus.Conn, checked []*audience.Defi
 	return losses
 }
 
-const unknownLoss = "an edited condition knows only the retained log"
+const (
+	unknownLoss = "an edited condition knows only the retained log"
+	importsLoss = "loses the imported history, so its users count as if those events had not happened"
+)
 
 type definitions map[membership.AudienceKey]*audience.Definition
 
@@ -75,10 +78,14 @@ func (h *History) reviewEdits(stored, checked []*audience.Definition, now, purge
 	return r
 }
 
-// loss describes what an edit loses beyond what its draft does. It returns "" unless the definition is stored.
+// loss describes what an edit loses beyond what its draft does. A new definition can lose only the imports of a
+// condition that it shares with a stored one; otherwise the result for it is "".
 func (r *editReview) loss(e *audience.Edit) string {
 	stored, draft := r.stored[e.Definition], r.drafts[e.Definition]
-	if stored == nil || stored.IsDeclaration() {
+	if stored == nil {
+		return r.lossOfNew(draft, e)
+	}
+	if stored.IsDeclaration() {
 		return ""
 	}
 	edited, err := e.Apply(draft)
@@ -90,9 +97,15 @@ func (r *editReview) loss(e *audience.Edit) string {
 		return unknownLoss
 	}
 	var losses []string
-	remedy := ""
-	if from, until := r.furtherLoss(rules.Discards(before, drafted), rules.Discards(before, after)); from < until {
+	further := furtherDiscards(before, drafted, after)
+	if from, until := r.longestLoss(further); from < until {
 		losses = append(losses, fmt.Sprintf("loses %s of history, from before %s", period(until-from), minute(time.UnixMilli(until).UTC())))
+	}
+	if r.losesImports(further) || r.losesImports(rules.Discards(drafted, after)) {
+		losses = append(losses, importsLoss)
+	}
+	remedy := ""
+	if len(losses) > 0 {
 		remedy = "; " + lossRemedy(draft, e)
 	}
 	storedChanges, editedChanges := changesOf(stored), changesOf(edited)
@@ -109,12 +122,39 @@ func (r *editReview) loss(e *audience.Edit) string {
 	return "the edit " + strings.Join(losses, ", and ") + remedy
 }
 
-// furtherLoss returns the longest period that a condition loses, other than those that are discarded anyway.
-func (r *editReview) furtherLoss(anyway, removed []rules.Discard) (from, until int64) {
+func (r *editReview) lossOfNew(draft *audience.Definition, e *audience.Edit) string {
+	if draft == nil {
+		return ""
+	}
+	edited, err := e.Apply(draft)
+	if err != nil {
+		return ""
+	}
+	drafted, after := r.drafts.compile(draft), r.drafts.compile(edited)
+	if drafted == nil || after == nil || !r.losesImports(rules.Discards(drafted, after)) {
+		return ""
+	}
+	return "the edit " + importsLoss + "; " + lossRemedy(draft, e)
+}
+
+// furtherDiscards returns what an edited draft discards, and the draft alone does not.
+func furtherDiscards(before, drafted, edited *rules.RuleSet) []rules.Discard {
+	anyway := rules.Discards(before, drafted)
+	return slices.DeleteFunc(rules.Discards(before, edited), func(d rules.Discard) bool {
+		return slices.ContainsFunc(anyway, func(other rules.Discard) bool { return other.ID == d.ID })
+	})
+}
+
+// losesImports reports whether a discarded condition has imported events in its window. No backfill restores those.
+func (r *editReview) losesImports(removed []rules.Discard) bool {
+	return slices.ContainsFunc(removed, func(d rules.Discard) bool {
+		return len(lostImports(r.record.Conditions[d.ID].Holds, nil, r.now-int64(d.Span))) > 0
+	})
+}
+
+// longestLoss returns the longest period of live traffic that a discarded condition loses.
+func (r *editReview) longestLoss(removed []rules.Discard) (from, until int64) {
 	for _, d := range removed {
-		if slices.ContainsFunc(anyway, func(other rules.Discard) bool { return other.ID == d.ID }) {
-			continue
-		}
 		if remembered, restored, lost := r.lostPeriod(&d, r.now, r.purged); lost && restored-remembered > until-from {
 			from, until = remembered, restored
 		}

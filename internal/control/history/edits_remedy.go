@@ -48,15 +48,12 @@ func addsSpellings(m *audience.Match, path []string) bool {
 	if len(path) != 3 || path[0] != "where" {
 		return false
 	}
-	positive := []audience.Op{
-		audience.OpEq, audience.OpIn, audience.OpIncludes, audience.OpIncludesAny,
-		audience.OpContains, audience.OpStartsWith, audience.OpEndsWith,
-	}
+	positive := []audience.Op{audience.OpEq, audience.OpIn, audience.OpIncludes, audience.OpIncludesAny}
 	mayDrop := func(o audience.Operator) bool { return !slices.Contains(positive, o.Op) }
 	widens := func(w audience.Comparison) bool {
 		return w.Path == path[1] && !slices.ContainsFunc(w.Operators, mayDrop)
 	}
-	ofSpelling := slices.Contains([]string{"ci", "in", "includes_any", "matches"}, path[2])
+	ofSpelling := slices.Contains([]string{"ci", "in", "includes_any"}, path[2])
 	return ofSpelling && slices.ContainsFunc(m.Where, widens)
 }
 

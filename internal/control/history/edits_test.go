@@ -56,3 +56,29 @@ func TestSuggestedEditSaysWhatItLoses(t *testing.T) {
 		}
 	}
 }
+
+func TestSuggestedEditSaysThatItLosesImports(t *testing.T) {
+	t.Parallel()
+	const paid = "\nwhen: {event: A, where: {plan: pro}, within: "
+	ignoreCase := audience.EditChange{Path: strings.Fields("when where plan ci"), Value: true}
+	addName := audience.EditChange{Path: strings.Fields("when event"), Value: []any{"A", "a"}}
+	for name, c := range map[string]struct {
+		within, draft string
+		change        audience.EditChange
+		want          bool
+	}{
+		"a stored condition":   {"lifetime", "audience: a" + paid + "lifetime}", ignoreCase, true},
+		"a draft inherits it":  {"90d", "audience: a" + paid + "100d}", ignoreCase, true},
+		"a new one shares it":  {"lifetime", "audience: b" + paid + "lifetime}", ignoreCase, true},
+		"an added name":        {"lifetime", "audience: a" + paid + "lifetime}", addName, false},
+		"outside their window": {"30d", "audience: a" + paid + "30d}", ignoreCase, false},
+	} {
+		stored, draft := "audience: a"+paid+c.within+"}", parse(t, c.draft)
+		h := apply(t, fresh(t), 1, stored)
+		h.addImport(&Import{Received: map[uint64]Period{h.set.Lookbacks()[0].ID: {50 * day, 60 * day}}}, 1, 60*day)
+		edit := &audience.Edit{Definition: draft[0].Audience, Changes: []audience.EditChange{c.change}}
+		if got := h.reviewEdits(parse(t, stored), draft, 100*day, 0).loss(edit); strings.Contains(got, importsLoss) != c.want {
+			t.Errorf("%s: got %q, want the loss of the import: %v", name, got, c.want)
+		}
+	}
+}

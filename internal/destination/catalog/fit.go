@@ -140,6 +140,7 @@ func (f *fitter) checkRule(d *audience.Definition) {
 	if path := campaign.UnsentChanges(d, f.definitions); path != "" && !wantsOne {
 		f.warnf("to send each, see docs/reference/recipes.md#a-message-for-each-change; if one is meant, add max_entries with count: 1",
 			"a member of %s enters only once, so further changes of %s send nothing until they have exited", d.Audience, path)
+		f.fit.Warnings[len(f.fit.Warnings)-1].Lenient = true
 	}
 }
 

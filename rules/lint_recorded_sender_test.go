@@ -87,7 +87,7 @@ func TestClientWithItsOwnNameIsNoted(t *testing.T) {
 	server := slices.Repeat([]string{`"userId":"u","event":"Order Refunded"` + order}, 20)
 	checkSenderNotes(t, []misreadCase{
 		{`{event: Run Completed}`, runs, `may miss 10 events, because the client "ios 1" sends "Run Finished" and never "Run Completed" (about 10 expected)`},
-		{`{screen: Shop}`, screens, `add "ShopView" to its names`},
+		{`{screen: Shop}`, screens, `sends "ShopView"`},
 		{`{sum: total, of: A, gt: 1}`, totals, `sends "revenue" and never "total"`},
 		{`{event: A, where: {total: 1}}`, totals, `sends "revenue" and never "total"`},
 		{`{event: [Run Completed, Run Finished]}`, runs, ""},

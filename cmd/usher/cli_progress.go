@@ -64,14 +64,19 @@ func startBar(term *terminal, total int64, status decor.DecorFunc, labels ...dec
 // badLinesShown bounds the invalid lines that are listed.
 const badLinesShown = 20
 
-// reportBadLines returns a callback that lists the first invalid lines, or fails if strict.
+// reportBadLines returns a callback that lists the first invalid lines, or fails if strict. It lists a missing
+// column once.
 func reportBadLines(p progress, strict bool) func(*eventlog.BadLine) error {
-	n := 0
+	n, listed := 0, make(map[string]bool)
 	return func(bad *eventlog.BadLine) error {
 		if strict {
 			return bad
 		}
+		if listed[bad.Why] {
+			return nil
+		}
 		if n++; n <= badLinesShown {
+			listed[bad.Why] = bad.LacksColumn()
 			p.say(bad.Error())
 		}
 		if n == badLinesShown {

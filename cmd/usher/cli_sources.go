@@ -10,7 +10,6 @@ import (
 	readers "github.com/usher-audiences/usher/internal/source"
 	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
 	"github.com/usher-audiences/usher/internal/source/eventlog"
-	"github.com/usher-audiences/usher/rules"
 )
 
 // logFlags say how an event log is read.
@@ -53,15 +52,6 @@ func columnFlagNames() []string {
 
 // recordingWanted is the remedy for an input that is not an event log.
 const recordingWanted = "pass a JSON Lines file, optionally gzipped, an event table, a folder of those, or - for standard input"
-
-// openSource opens an event log with the default options. The rule set may be nil.
-func openSource(term *terminal, name string, set *rules.RuleSet) (*eventlog.Reader, error) {
-	var flags logFlags
-	if set != nil {
-		flags.events.Paths, flags.events.Entities = set.ReadPaths, set.Entities
-	}
-	return openLog(context.Background(), term, name, &flags)
-}
 
 // openLog opens a file, a folder, an S3 prefix, or standard input for "-".
 func openLog(ctx context.Context, term *terminal, name string, flags *logFlags) (*eventlog.Reader, error) {

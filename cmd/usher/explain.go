@@ -26,7 +26,7 @@ type explainFlags struct {
 	connFlags
 	at        string
 	audiences string
-	log       string
+	offlineFlags
 	sessionFlags
 	then string
 
@@ -46,7 +46,7 @@ the near miss: the latest event of the right name that failed a filter.
 By default a running node explains the present. --at replays the user's retained
 log up to TIME, under the definitions that were active then. --then evaluates a
 hypothetical event or trait update. --audiences with --log works offline, on a
-file in the format of usher simulate.
+file that is read as by usher simulate.
 
 Without --at or --log, warnings about values of the wrong type cover the user's
 whole partition since its last failover or rebalance. With operator permissions,
@@ -61,6 +61,7 @@ the user's rejected messages of the last hour are noted on standard error.`,
 			if err := flags.check(args[1]); err != nil {
 				return err
 			}
+			flags.sayIgnored(term, cmd)
 			x, err := explain(cmd.Context(), term, &flags, membership.AudienceKey(args[0]), membership.UserKey(args[1]))
 			if err != nil {
 				return flags.withRemedy(err)
@@ -77,7 +78,7 @@ the user's rejected messages of the last hour are noted on standard error.`,
 	f.StringVar(&flags.at, "at", "", "explain the past `TIME`, from the retained log")
 	f.StringVar(&flags.then, "then", "", "evaluate the hypothetical `EVENT` (JSON, without an id), now or at --at")
 	f.StringVar(&flags.audiences, "audiences", "", "offline: `PATH` of a definition file or directory")
-	f.StringVar(&flags.log, "log", "", "offline: event log `FILE`")
+	flags.addOfflineFlags(cmd, "offline: event log `FILE`")
 	flags.addSessionFlags(f, "offline: ")
 	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	markAlternatives(f, []string{"then"}, []string{"audiences", "log"})
@@ -170,16 +171,18 @@ func explainFile(ctx context.Context, term *terminal, flags *explainFlags, name 
 			return nil, fmt.Errorf("standard input: %w", err)
 		}
 	}
+	warnings := term.err
 	open := func() (*eventlog.Reader, error) {
-		log, err := openSource(&terminal{in: bytes.NewReader(input), out: term.out, err: term.err}, flags.log, set)
-		if err != nil {
-			return nil, &usageError{err: err}
-		}
-		return log, nil
+		pass := &terminal{in: bytes.NewReader(input), out: term.out, err: warnings, env: term.env}
+		warnings = io.Discard // the second pass has the same ones
+		return flags.open(ctx, pass, set)
 	}
-	x, err := backtest.Explain(&backtest.Question{Rules: flags.configure(set), Sessions: flags.sessionConfig(), Audience: name, Key: key, At: flags.instant, Open: open})
+	x, err := backtest.Explain(&backtest.Question{
+		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.sessionConfig(),
+		Audience: name, Key: key, At: flags.instant, Open: open, Invalid: listBadLines(term),
+	})
 	if errors.Is(err, actors.ErrAudience) {
 		return nil, usagef("AUDIENCE: %w", err)
 	}
-	return x, err
+	return x, withLogRemedy(err)
 }

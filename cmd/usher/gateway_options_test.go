@@ -106,7 +106,7 @@ func TestRecordingAsTheSDKSentIt(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &entered); err != nil || entered.Key != "quick" || entered.At != "2026-12-17T10:22:00.000Z" {
 		t.Errorf("simulate: got %s, %v", out, err)
 	}
-	s, err := openSource(&terminal{in: strings.NewReader("\ufeff" + log.String())}, "-", nil)
+	s, err := openLog(t.Context(), &terminal{in: strings.NewReader("\ufeff" + log.String())}, "-", &logFlags{})
 	if err != nil {
 		t.Fatal(err)
 	}

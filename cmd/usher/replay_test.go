@@ -90,7 +90,7 @@ func TestReplayTakesWhatSimulateTakes(t *testing.T) {
 		t.Errorf("replay:\n%s%s", out, said)
 	}
 	watching.out.await(t, `entered pro +u1 `)
-	s, err := openSource(&terminal{}, log, nil)
+	s, err := openLog(t.Context(), &terminal{}, log, &logFlags{})
 	if err != nil {
 		t.Fatal(err)
 	}

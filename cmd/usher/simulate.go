@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -21,11 +23,10 @@ import (
 
 type simulateFlags struct {
 	connFlags
-	logFlags
-	placeholders placeholderList
+	offlineFlags
 
 	audiences string
-	log       string
+	members   bool
 	out       string
 	end       string
 	sessionFlags
@@ -43,7 +44,9 @@ func newSimulate(term *terminal) *cobra.Command {
 		Short: "Backtest audiences on recorded events",
 		Long: `Run the audiences in PATH over the event log FILE, without a server, and print
 the transitions that a live installation would have stored, as JSON Lines.
-The summary, on standard error, has each audience's members at the end.
+The summary, on standard error, has each audience's members at the end, and the
+events and fields that never occur. --members prints those members in place of
+the transitions.
 
 PATH is a definition file or directory. FILE holds JSON Lines, optionally
 gzipped. Either can be - for standard input. A line is a Segment-spec event,
@@ -73,6 +76,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 			if err := flags.check(cmd); err != nil {
 				return err
 			}
+			flags.sayIgnored(term, cmd)
 			if flags.from > 0 {
 				return simulateLive(cmd.Context(), term, &flags)
 			}
@@ -84,14 +88,13 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	daysVar(f, &flags.from, "from", 0, "replay the live installation's log and print the last `DURATION`")
 	f.BoolVar(&flags.diff, "diff", false, "with --from: print only differences from the live transitions")
 	f.StringVar(&flags.audiences, "audiences", "", "`PATH` of a definition file or directory")
-	f.StringVar(&flags.log, "log", "", "event log `FILE`")
+	flags.addOfflineFlags(cmd, "event log `FILE`")
+	f.BoolVar(&flags.members, "members", false, "with --log: print the members at the end, and no transitions")
 	f.StringVar(&flags.out, "out", "-", "output `FILE`, gzipped if it ends in .gz; - is standard output")
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addSessionFlags(f, "")
-	flags.placeholders.addTo(f)
-	flags.addLogFlags(cmd)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	markAlternatives(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "forget-blank", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	markAlternatives(f, []string{"from", "diff"}, []string{"log", "members", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "forget-blank", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
 	markAlternatives(f, []string{"from", "diff"}, columnFlagNames())
 	return cmd
 }
@@ -112,6 +115,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--forget-anonymous applies to a file and cannot be combined with --from")
 	case s.from > 0 && changed("forget-blank"):
 		return usagef("--forget-blank applies to a file and cannot be combined with --from")
+	case s.from > 0 && s.members:
+		return usagef("--members applies to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:
@@ -146,10 +151,9 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if err != nil {
 		return err
 	}
-	flags.events.Paths, flags.events.Entities = set.ReadPaths, set.Entities
-	source, err := openLog(ctx, term, flags.log, &flags.logFlags)
+	source, err := flags.open(ctx, term, set)
 	if err != nil {
-		return &usageError{err: err}
+		return err
 	}
 	defer source.Close()
 	out, finish, err := openResult(term, flags.out)
@@ -158,10 +162,14 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	}
 	defer tuning.ForBatch(os.Getenv)()
 	start, progress := time.Now(), newProgress(term, source, "simulate")
-	s := backtest.NewSimulation(source, out, backtest.Config{
+	transitions := out
+	if flags.members {
+		transitions = bufio.NewWriter(io.Discard)
+	}
+	s := backtest.NewSimulation(source, transitions, backtest.Config{
 		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.sessionConfig(),
 		Strict: flags.strict, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
-		Checked: documents.parsed.Definitions,
+		Checked: documents.parsed.Definitions, KeepMembers: flags.members,
 	})
 	if err = s.Run(ctx); err == nil && flags.end != "" {
 		if flags.until < s.Now() {
@@ -171,22 +179,35 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	}
 	progress.done()
 	source.FlushWarnings()
+	if err == nil && flags.members {
+		err = writeMemberships(out, s.Memberships())
+	}
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
-	sayWarnings(term, documents.parsed.Sorted(s.Misreadings()))
+	sayWarnings(term, documents.parsed.Sorted(s.Findings()))
 	if flags.forgetAnonymous.duration == 0 && s.Elapsed() >= int64(rules.ForgetAnonymousDefault) {
 		term.say("note: nothing expired in this run; by default an installation forgets silent visitors, as --forget-anonymous %s shows", rules.ForgetAnonymousDefault)
 	}
 	took := time.Since(start).Seconds()
 	term.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.Used, "line"),
 		count(s.Users(), "user"), count(s.Bad, "line"), count(s.Transitions, "transition"), took, float64(s.Used+s.Bad)/took)
-	if s.Used == 0 && s.Bad > 0 {
-		return &remedyError{fmt.Errorf("no line of %s is valid", source.Name),
-			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
+	if err := source.CheckUsed(s.Used, s.Bad); err != nil {
+		return withLogRemedy(err)
 	}
 	for _, key := range set.Audiences() {
 		term.say("  %-*s %s at the end", audienceWidth, key, count(s.Members(key), "member"))
+	}
+	return nil
+}
+
+func writeMemberships(out io.Writer, members []backtest.Member) error {
+	lines := json.NewEncoder(out)
+	lines.SetEscapeHTML(false)
+	for _, m := range members {
+		if err := lines.Encode(m); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -25,13 +25,14 @@ func newValidate(term *terminal) *cobra.Command {
 file, line, column and remedy, and the exit code is 2. Likely mistakes, such as
 contradictory or constant conditions, are warnings.
 
-With --log FILE (in the format of usher simulate), it also warns about
+With --log FILE, which is read as by usher simulate, it also warns about
 conditions that no event satisfies, values of the wrong type, and audiences with
 more transitions per event than --budget. The default budget applies only to
 audiences whose users often enter again within minutes. --from 24h does the same
 on a live installation's log, and allows references to its active audiences.
 
-Warnings leave the exit code 0, or make it 3 with --strict.`,
+Warnings leave the exit code 0. With --strict, all but the lenient ones make it 3.
+A log of which every line is rejected is an error.`,
 		Example: `  usher validate audiences/
   usher validate audiences/ --log events.jsonl.gz --budget 0.05
   usher validate audiences/ --from 24h
@@ -39,13 +40,14 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.budget.Explicit = cmd.Flags().Changed("budget")
+			flags.sayIgnored(term, cmd)
 			return validate(cmd.Context(), term, &flags, args)
 		},
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per finding")
-	f.StringVar(&flags.log, "log", "", "check the definitions against the event log `FILE`")
+	flags.addOfflineFlags(cmd, "check the definitions against the event log `FILE`")
 	daysVar(f, &flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
 	f.Float64Var(&flags.budget.Rate, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
 	f.BoolVar(&flags.strict, "strict", false, "exit with 3 if there are warnings")
@@ -56,7 +58,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 
 type validateFlags struct {
 	connFlags
-	log    string
+	offlineFlags
 	from   time.Duration
 	strict bool
 	budget backtest.Budget
@@ -105,10 +107,8 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 			return err
 		}
 		term.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(documents.keys()), "transition"))
-		if t.Events > 0 { // without events, every finding would be spurious
-			found := documents.parsed.WithoutSupplied(t.Findings(flags.budget), func(control.Ref) bool { return true })
-			warnings = documents.parsed.Sorted(append(warnings, found...))
-		}
+		found := documents.parsed.WithoutSupplied(t.Findings(flags.budget), func(control.Ref) bool { return true })
+		warnings = documents.parsed.Sorted(append(t.WithoutRefuted(warnings), found...))
 	}
 	if err := reportValid(term, documents, warnings); err != nil {
 		return err
@@ -169,13 +169,13 @@ func (d *documents) trial(ctx context.Context, term *terminal, flags *validateFl
 	if flags.log == "" {
 		return d.trialOfLive(ctx, flags)
 	}
-	source, err := openSource(term, flags.log, set)
+	source, err := flags.open(ctx, term, set)
 	if err != nil {
-		return nil, &usageError{err: err}
+		return nil, err
 	}
 	defer source.Close()
-	t := backtest.NewTrial(d.parsed.Definitions, flags.configure(set), flags.sessionConfig())
-	return t, t.Read(source)
+	t := backtest.NewTrial(d.parsed.Definitions, flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), flags.sessionConfig())
+	return t, withLogRemedy(t.Read(source, listBadLines(term)))
 }
 
 func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*backtest.Trial, error) {

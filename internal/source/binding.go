@@ -98,6 +98,9 @@ func (b *binding) column(name []byte, row *Row) *column {
 		c.done = c.done || naming.Plain(own) == naming.Plain(cmp.Or(t.UserColumn, "userId")) // it is checked as a key
 		c.parsed = holdsObject.MatchString(own)
 		c.timed = c.dated && own == t.events.timeColumn(memberNames(row.Object))
+		if t.unread != nil && t.unread(own) && own != t.events.timeColumn(memberNames(row.Object)) {
+			c.done = true
+		}
 	}
 	if len(b.columns) < columnsMax {
 		b.columns = append(b.columns, c)

@@ -93,6 +93,9 @@ type EventFormat struct {
 	Entities func() []*audience.Entity
 	// Untimed accepts rows without a time.
 	Untimed bool
+	// Offline says that the events are only evaluated, by the conditions of Paths, and not stored. Nothing is then
+	// said of other columns, and a table without a key or time column is refused at once.
+	Offline bool
 }
 
 // event is a line of an event log, with the details that checks across rows need.
@@ -134,9 +137,11 @@ func (f EventFormat) spellingsOfPaths() map[string][]string {
 	spellings := map[string][]string{}
 	for _, path := range f.Paths() {
 		if rest, ok := strings.CutPrefix(path, "context."); ok {
+			others := spellings[contextName(rest)]
 			if !isConventional(rest) {
-				spellings[contextName(rest)] = append(spellings[contextName(rest)], rest)
+				others = append(others, rest)
 			}
+			spellings[contextName(rest)] = others // even if empty, the entry says that the path is read
 			continue
 		}
 		if f.Items != "" {
@@ -190,7 +195,7 @@ func (c *eventConverter) row(object []byte) (event, error) {
 	e := event{isRow: true, kind: c.takeType(&r)}
 	c.takeFields(&r)
 	if err := c.checkFields(r.fields); err != nil {
-		return event{}, fmt.Errorf("%w; the row has %s", err, columnList(memberNames(object)))
+		return event{}, fmt.Errorf("%w; the row has %s", err, c.columnList(memberNames(object)))
 	}
 	for i, field := range idFields() {
 		e.ids[i] = eventID{r.from[i], r.fields[field]}
@@ -212,9 +217,9 @@ func (c *eventConverter) row(object []byte) (event, error) {
 	return e, nil
 }
 
-func columnList(names []string) string {
+func (c *eventConverter) columnList(names []string) string {
 	const shown = 20
-	if slices.Sort(names); len(names) > shown {
+	if slices.Sort(names); len(names) > shown && !c.Offline {
 		names = append(names[:shown], "...")
 	}
 	return strings.Join(names, ", ")
@@ -251,7 +256,7 @@ func (c *eventConverter) takeNamed(r *eventRow) error {
 			value == nil && isID && c.UserID != "" && c.AnonymousID != "": // JSON rows leave out the id that they lack
 			value = jsontext.Value("null")
 		case value == nil:
-			text := fmt.Sprintf("no column %q; the row has %s", path, columnList(slices.Collect(maps.Keys(r.columns))))
+			text := fmt.Sprintf("no column %q; the row has %s", path, c.columnList(slices.Collect(maps.Keys(r.columns))))
 			return &MissingError{Field: field, text: text}
 		case isID:
 			r.from[i] = column

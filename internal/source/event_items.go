@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -152,10 +153,22 @@ func (s *eventStream) checkItem(at Place, e *event) {
 		content, again := remember(s.orders, xxhash.Sum64String(e.item.order), e.item.content)
 		isItem = isItem || again && (content == 0 || content != e.item.content)
 	}
-	if isItem {
+	if isItem && !s.table.warned["items"] && (!s.Offline || suggestsOrder(e.line)) {
 		s.table.warnAt(at, "items", "this row and an earlier one may be line items of one order, but each row is read as an event, and only one of those with the same id counts; "+
 			"--items products joins the rows of an order into one event with the list products, and --id names the column that they share")
 	}
+}
+
+var orderWord = regexp.MustCompile(`(?i)order|purchase|invoice|transaction|line.?item|product|sku|quantity|qty|price|total|amount`)
+
+// suggestsOrder reports whether the name of an event, or of a property that it has, is typical of an order.
+func suggestsOrder(event []byte) bool {
+	for name, value := range Members(valueAt(event, "properties")) {
+		if hasValue(value) && orderWord.Match(name) {
+			return true
+		}
+	}
+	return orderWord.Match(valueAt(event, "event"))
 }
 
 // itemJoiner makes one event of the rows of each order, wherever they are in the source.

@@ -34,6 +34,7 @@ type eventStream struct {
 	columns *binding
 	emit    func(at Place, line []byte, bad error) error
 	isLog   bool // the events are evaluated like live ones
+	oneFile bool // the source is a single file
 	ahead   int  // how many chunks are converted on other cores
 
 	rows    int
@@ -56,6 +57,9 @@ func newEventStream(t Table, f EventFormat, emit func(at Place, line []byte, bad
 	s := &eventStream{
 		eventConverter: newEventConverter(f), table: t, columns: newBinding(t), emit: emit, next: &chunk{},
 		entities: sync.OnceValue(f.Entities), ids: make(map[uint64]occurrence), orders: make(map[uint64]uint64),
+	}
+	if f.Offline {
+		s.columns.table.unread = s.isUnread
 	}
 	if f.Items != "" {
 		s.joiner = &itemJoiner{list: f.Items, rows: extsort.New("", extsort.Memory)}
@@ -98,6 +102,9 @@ func (s *eventStream) add(row Row) error {
 func (s *eventStream) advance(keep int) error {
 	ch := s.next
 	if !s.decided && len(ch.rows) > 0 {
+		if err := s.checkColumns(ch.rows); err != nil {
+			return err
+		}
 		s.decideType(ch.rows)
 	}
 	ch.events = make([]event, len(ch.rows))

@@ -172,6 +172,7 @@ func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder)
 			write = func(at Place, line []byte) error { return out.add(ctx, at.line, at, line) }
 			idle = func() error { return cmp.Or(events.advance(0), out.flush(ctx)) }
 		}
+		events.oneFile = in.name == t.From
 		return in.readLog(ctx, format, events, idle)
 	})
 	if errors.Is(err, ErrChanged) && l.Size > 0 && growable {

@@ -63,8 +63,9 @@ type Table struct {
 	// host's name, and no proxy is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	events *EventColumns   // set for an event table
-	warned map[string]bool // the subjects of one read's warnings
+	events *EventColumns            // set for an event table
+	unread func(column string) bool // reports that a column's values do not matter; may be nil
+	warned map[string]bool          // the subjects of one read's warnings
 }
 
 // warn reports a message once for each subject.

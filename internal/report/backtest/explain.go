@@ -24,6 +24,8 @@ type Question struct {
 	At       int64 // Unix milliseconds; 0 is the end of the log
 	// Open opens the event log. It is called twice.
 	Open func() (*eventlog.Reader, error)
+	// Invalid is called once for each invalid line. An error ends the reading.
+	Invalid func(*eventlog.BadLine) error
 }
 
 // Explain explains a membership from an event log. A first pass finds the ids that are
@@ -35,7 +37,7 @@ func Explain(q *Question) (*membership.Explanation, error) {
 	}
 	senders := make(map[membership.UserKey]bool)
 	var links [][2]membership.UserKey
-	_, err := eachMessage(q, func(d *dryrun.Decoded, _ int) error {
+	_, err := eachMessage(q, q.Invalid, func(d *dryrun.Decoded, _ int) error {
 		for _, other := range d.SignsIn(q.Sessions) {
 			links = append(links, [2]membership.UserKey{d.Key(), other})
 		}
@@ -51,7 +53,8 @@ func Explain(q *Question) (*membership.Explanation, error) {
 	run, own := dryrun.New(q.Rules, q.Sessions, func(*membership.Published) {}), related(q.Key, links)
 	events := make(map[uint64]membership.ExplainedEvent)
 	var latest latestEvents
-	end, err := eachMessage(q, func(d *dryrun.Decoded, number int) error {
+	reported := func(*eventlog.BadLine) error { return nil }
+	end, err := eachMessage(q, reported, func(d *dryrun.Decoded, number int) error {
 		if !own[d.Key()] {
 			return nil
 		}
@@ -95,19 +98,20 @@ func related(key membership.UserKey, links [][2]membership.UserKey) map[membersh
 
 // eachMessage calls each for the log's messages up to the instant to explain, with their line numbers. It
 // returns the last one's ingestion time.
-func eachMessage(q *Question, each func(d *dryrun.Decoded, number int) error) (end int64, err error) {
+func eachMessage(q *Question, invalid func(*eventlog.BadLine) error, each func(d *dryrun.Decoded, number int) error) (end int64, err error) {
 	source, err := q.Open()
 	if err != nil {
 		return 0, err
 	}
 	defer source.Close()
 	var d dryrun.Decoded
+	used, bad := 0, 0
 	for lines := source.Lines(); ; {
 		line, err := lines.Next()
 		var unusable *membership.Rejection
 		switch {
 		case errors.Is(err, io.EOF):
-			return end, nil
+			return end, source.CheckUsed(used, bad)
 		case errors.As(err, &unusable):
 			d.Refuse(dryrun.FromTimestamp, err)
 		case err != nil:
@@ -120,6 +124,14 @@ func eachMessage(q *Question, each func(d *dryrun.Decoded, number int) error) (e
 			return end, nil
 		}
 		end = at
+		if d.Err() == nil {
+			used++
+		} else {
+			bad++
+			if err := invalid(source.Rejected(lines.Place(), string(line), d.Err())); err != nil {
+				return end, err
+			}
+		}
 		if err := each(&d, lines.Number()); err != nil && !errors.As(err, &unusable) {
 			return end, fmt.Errorf("%s: %w", source.Name, err)
 		}

@@ -76,11 +76,8 @@ func (c *logCheck) run(ctx context.Context, now time.Time) (audience.Diagnostics
 	}
 	var found audience.Diagnostics
 	recent := c.events
-	if recent > 0 { // without events, all but misreadings would be spurious
-		misread := c.sightings.Misreadings()
-		found = slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool {
-			return slices.ContainsFunc(misread, func(m audience.Diagnostic) bool { return m.Place == d.Place && m.Message == d.Message })
-		})
+	if recent > 0 {
+		found = c.besidesMisreadings()
 	}
 	absences := slices.ContainsFunc(found, isAbsence)
 	if complete && (absences || recent < recentEnough) {
@@ -92,10 +89,20 @@ func (c *logCheck) run(ctx context.Context, now time.Time) (audience.Diagnostics
 		stillAbsent := slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool { return !isAbsence(d) })
 		found = append(slices.DeleteFunc(found, isAbsence), stillAbsent...)
 	}
+	if c.events == 0 && c.hasTraits {
+		found = aboutTraits(c.besidesMisreadings())
+	}
 	if !complete {
 		found = withoutAbsences(found)
 	}
 	return append(found, c.sightings.Misreadings()...).Sorted(), nil
+}
+
+func (c *logCheck) besidesMisreadings() audience.Diagnostics {
+	misread := c.sightings.Misreadings()
+	return slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool {
+		return slices.ContainsFunc(misread, func(m audience.Diagnostic) bool { return m.Place == d.Place && m.Message == d.Message })
+	})
 }
 
 // logCheck shows the logs to a linter.
@@ -104,6 +111,7 @@ type logCheck struct {
 	set       *rules.RuleSet
 	sightings *rules.Sightings
 	events    int
+	hasTraits bool // it has read a trait update
 }
 
 var errPeriodEnded = errors.New("the period has ended")
@@ -123,6 +131,7 @@ func (c *logCheck) read(ctx context.Context, from, until int64) (complete bool, 
 			if isEvent {
 				c.events++
 			}
+			c.hasTraits = c.hasTraits || m.Kind == rules.TraitsInput
 			satisfied := isEvent && c.events%recentEnough == 0 && len(c.sightings.Findings()) == 0
 			if satisfied || time.Now().After(deadline) {
 				stopped = true
@@ -140,10 +149,13 @@ func (c *logCheck) read(ctx context.Context, from, until int64) (complete bool, 
 	return true, nil
 }
 
+// missingEvent begins the finding about a name that no event has.
+const missingEvent = "the log has no "
+
 // isAbsence reports whether a finding says that nothing recorded satisfies a condition.
 func isAbsence(d audience.Diagnostic) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(d.Message, prefix) }
-	return slices.ContainsFunc([]string{"the log has no ", "no recorded ", "none of "}, hasPrefix)
+	return slices.ContainsFunc([]string{missingEvent, "no recorded ", "none of "}, hasPrefix)
 }
 
 // withoutAbsences drops the findings that a part of the log cannot prove. A likely misspelling stays, as a note.

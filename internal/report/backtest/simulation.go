@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -31,8 +30,10 @@ func Compile(definitions []*audience.Definition) (*rules.RuleSet, error) {
 type Config struct {
 	Rules    *rules.RuleSet
 	Sessions session.Config
-	// Checked are the definitions of which [Simulation.Misreadings] reports.
+	// Checked are the definitions of which [Simulation.Findings] reports.
 	Checked []*audience.Definition
+	// KeepMembers enables [Simulation.Memberships], with memory for each membership.
+	KeepMembers bool
 	// Strict omits the transitions after the first invalid line. Invalid should then fail.
 	Strict bool
 	// Invalid is called for each invalid line. An error stops the simulation.
@@ -58,13 +59,24 @@ type Simulation struct {
 // errors appear when the caller flushes out.
 func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulation {
 	run := newParallelRun(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))
-	reading := cfg.Rules.SecondReading(cfg.Checked)
+	if cfg.KeepMembers {
+		for _, q := range run.shards {
+			q.balances = make(map[Member]int)
+		}
+	}
+	reading := cfg.Rules.Sightings(cfg.Checked)
+	reading.AcceptAnyValues()
 	reading.LinkCalls(cfg.Sessions.LinkCalls)
 	return &Simulation{cfg: cfg, source: log, out: out, run: run, reading: reading}
 }
 
-// Misreadings returns the values so far that a person would read differently.
-func (s *Simulation) Misreadings() audience.Diagnostics { return s.reading.Misreadings() }
+// Findings reports the events and fields that have not occurred, and the values that are misread.
+func (s *Simulation) Findings() audience.Diagnostics {
+	if s.Used == 0 {
+		return nil
+	}
+	return s.reading.Findings()
+}
 
 // Now returns the simulated time in Unix milliseconds.
 func (s *Simulation) Now() int64 { return s.run.now }
@@ -126,17 +138,13 @@ func (s *Simulation) take(b *batch) error {
 	s.Transitions += s.run.write(s.out, last)
 	s.Used += len(b.lines) - len(bad)
 	for _, x := range bad {
-		place := s.source.Describe(b.lines[x.line].at)
+		at := b.lines[x.line].at
 		var unusable *membership.Rejection
 		if !errors.As(x.err, &unusable) {
-			return fmt.Errorf("%s: %w", place, x.err)
-		}
-		why, isRow := strings.CutPrefix(b.line(x.line), source.BadRowPrefix)
-		if !isRow {
-			why = unusable.Error()
+			return fmt.Errorf("%s: %w", s.source.Describe(at), x.err)
 		}
 		s.Bad++
-		if err := s.cfg.Invalid(&eventlog.BadLine{Place: place, Why: why}); err != nil {
+		if err := s.cfg.Invalid(s.source.Rejected(at, b.line(x.line), unusable)); err != nil {
 			return err
 		}
 	}

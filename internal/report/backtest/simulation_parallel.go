@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 
@@ -40,6 +41,8 @@ type shard struct {
 	encoder membership.Encoder
 	// members is its entries less its exits since the start. Only the sum over all shards is a size: a merge moves users.
 	members map[membership.AudienceKey]int
+	// balances is the same for each user, without zeros. It is nil unless [Config.KeepMembers] is set.
+	balances map[Member]int
 }
 
 // output is a transition: the place of its line in shard.text, and its sort key.
@@ -79,10 +82,17 @@ func (q *shard) emit(t *membership.Published) {
 	start := len(q.text)
 	q.text = append(q.encoder.AppendKeyFirst(q.text, t), '\n')
 	q.outputs = append(q.outputs, output{start, len(q.text), t.Position, t.Key})
+	change := -1
 	if t.Kind == membership.Entered {
-		q.members[t.Audience]++
-	} else {
-		q.members[t.Audience]--
+		change = 1
+	}
+	q.members[t.Audience] += change
+	if q.balances != nil {
+		m := Member{Audience: t.Audience, Key: t.Key}
+		q.balances[m] += change
+		if q.balances[m] == 0 {
+			delete(q.balances, m)
+		}
 	}
 }
 
@@ -274,4 +284,24 @@ func (s *Simulation) Members(key membership.AudienceKey) (n int) {
 		n += q.members[key]
 	}
 	return n
+}
+
+// Member is a key in an audience.
+type Member struct {
+	Audience membership.AudienceKey `json:"audience"`
+	Key      membership.UserKey     `json:"key"`
+}
+
+// Memberships returns the members at the simulated time, by audience and key.
+func (s *Simulation) Memberships() []Member {
+	sums := make(map[Member]int)
+	for _, q := range s.run.shards {
+		for m, balance := range q.balances {
+			sums[m] += balance
+		}
+	}
+	maps.DeleteFunc(sums, func(_ Member, sum int) bool { return sum <= 0 })
+	return slices.SortedFunc(maps.Keys(sums), func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.Audience, b.Audience), cmp.Compare(a.Key, b.Key))
+	})
 }

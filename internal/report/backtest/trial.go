@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -30,6 +31,7 @@ type Trial struct {
 	Events int // read so far
 	Bad    int // rejected lines or messages
 
+	updates     int // of traits
 	definitions []*audience.Definition
 	set         *rules.RuleSet
 	sessions    session.Config
@@ -52,14 +54,14 @@ func (t *Trial) count(p *membership.Published) {
 	t.churn[p.Audience] = c
 }
 
-// Read processes a whole event log, and counts its invalid lines.
-func (t *Trial) Read(source *eventlog.Reader) error {
+// Read processes a whole event log, and passes its invalid lines to invalid. It fails if there are no others.
+func (t *Trial) Read(source *eventlog.Reader, invalid func(*eventlog.BadLine) error) error {
 	run := dryrun.New(t.set, t.sessions, t.count)
 	lines := source.Lines()
 	for {
 		line, err := lines.Next()
 		if errors.Is(err, io.EOF) {
-			return nil
+			return source.CheckUsed(t.Events+t.updates, t.Bad)
 		}
 		var m dryrun.Message
 		if err == nil {
@@ -75,6 +77,9 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 		switch {
 		case errors.As(err, new(*membership.Rejection)):
 			t.Bad++
+			if err := invalid(source.Rejected(lines.Place(), string(line), err)); err != nil {
+				return err
+			}
 		case err != nil:
 			return fmt.Errorf("%s: %w", source.Name, err)
 		}
@@ -139,6 +144,9 @@ func (t *Trial) sight(m dryrun.Message, now int64) error {
 	if m.Kind == rules.EventInput {
 		t.Events++
 	}
+	if m.Kind == rules.TraitsInput {
+		t.updates++
+	}
 	return sight(t.sightings, t.set, m, now, nil)
 }
 
@@ -173,9 +181,15 @@ func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, 
 
 // Findings returns the warnings, and notes on incomplete results.
 func (t *Trial) Findings(budget Budget) audience.Diagnostics {
+	if t.Events+t.updates == 0 { // every finding would be spurious
+		return nil
+	}
 	found := t.recorded
 	if found == nil {
 		found = t.sightings.Findings()
+	}
+	if t.Events == 0 {
+		return aboutTraits(found)
 	}
 	found = slices.Concat(found, t.incomplete)
 	ignored := audience.GroupTraitsIgnored(audience.Place{})
@@ -188,6 +202,22 @@ func (t *Trial) Findings(budget Budget) audience.Diagnostics {
 		found = append(found, c.overBudget(definition, t.Events, budget)...)
 	}
 	return found
+}
+
+// aboutTraits returns the findings that hold although no event has arrived yet.
+func aboutTraits(found audience.Diagnostics) (kept audience.Diagnostics) {
+	for _, d := range found {
+		if !strings.HasPrefix(d.Message, missingEvent) {
+			d.Lenient = true
+			kept = append(kept, d)
+		}
+	}
+	return kept
+}
+
+// WithoutRefuted removes the findings of the definitions alone that the log has shown to be needless.
+func (t *Trial) WithoutRefuted(found audience.Diagnostics) audience.Diagnostics {
+	return slices.DeleteFunc(found, func(d audience.Diagnostic) bool { return t.sightings.Refutes(&d) })
 }
 
 // Transitions returns how many transitions the given audiences had.

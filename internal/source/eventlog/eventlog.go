@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,14 @@ type BadLine struct {
 }
 
 func (b *BadLine) Error() string { return b.Place + ": " + b.Why }
+
+// LacksColumn reports whether the line is a row without a key, a name or a time. Many rows may have the same reason.
+func (b *BadLine) LacksColumn() bool { return strings.Contains(b.Why, "; the row has ") }
+
+// UnusableError says that lines of a log were rejected, and none was used.
+type UnusableError struct{ Name string }
+
+func (e *UnusableError) Error() string { return "no line of " + e.Name + " is valid" }
 
 // Reader reads an event log. Use either [Reader.Next] or [Reader.Lines].
 type Reader struct {
@@ -103,6 +112,23 @@ func (s *Reader) Place() string { return s.Describe(s.log.Place()) }
 
 // Describe returns the file and line of a place.
 func (s *Reader) Describe(at source.Place) string { return at.In(&s.table) }
+
+// Rejected describes a line from [Reader.Lines] that could not be used.
+func (s *Reader) Rejected(at source.Place, line string, reason error) *BadLine {
+	why, isRow := strings.CutPrefix(line, source.BadRowPrefix)
+	if !isRow {
+		why = reason.Error()
+	}
+	return &BadLine{Place: s.Describe(at), Why: why}
+}
+
+// CheckUsed returns an *[UnusableError] if only bad lines were read.
+func (s *Reader) CheckUsed(used, bad int) error {
+	if used == 0 && bad > 0 {
+		return &UnusableError{Name: s.Name}
+	}
+	return nil
+}
 
 func (s *Reader) bad(format string, args ...any) error {
 	return &BadLine{s.Place(), fmt.Sprintf(format, args...)}

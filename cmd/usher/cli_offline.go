@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/internal/source/eventlog"
+	"github.com/usher-audiences/usher/rules"
+)
+
+// offlineFlags are --log and the flags that say how validate, explain and simulate read it.
+type offlineFlags struct {
+	logFlags
+	placeholders placeholderList
+	log          string
+	replaced     []string // earlier values of --log
+}
+
+func (o *offlineFlags) addOfflineFlags(cmd *cobra.Command, usage string) {
+	cmd.Flags().Var(logValue{o}, "log", usage)
+	o.placeholders.addTo(cmd.Flags())
+	o.addLogFlags(cmd)
+}
+
+// logValue is the flag --log.
+type logValue struct{ of *offlineFlags }
+
+func (v logValue) String() string { return v.of.log }
+
+func (logValue) Type() string { return "string" }
+
+func (v logValue) Set(name string) error {
+	if v.of.log != "" {
+		v.of.replaced = append(v.of.replaced, v.of.log)
+	}
+	v.of.log = name
+	return nil
+}
+
+// sayIgnored warns of the flags that have no effect. They are no error, because the environment may set them for
+// another command.
+func (o *offlineFlags) sayIgnored(term *terminal, cmd *cobra.Command) {
+	for _, name := range o.replaced {
+		term.say("warning: --log %s is not read, because a later --log replaces it; to read several files, pass their folder", name)
+	}
+	for _, name := range append(columnFlagNames(), "placeholders", "sort", "column-type", "format", "encoding", "sheet", "accept") {
+		if o.log == "" && cmd.Flags().Changed(name) {
+			term.say("warning: --%s has no effect without --log", name)
+		}
+	}
+}
+
+// open opens the log for the conditions of a rule set.
+func (o *offlineFlags) open(ctx context.Context, term *terminal, set *rules.RuleSet) (*eventlog.Reader, error) {
+	o.events.Paths, o.events.Entities, o.events.Offline = set.ReadPaths, set.Entities, true
+	log, err := openLog(ctx, term, o.log, &o.logFlags)
+	if err != nil {
+		return nil, &usageError{err: err}
+	}
+	return log, nil
+}
+
+// listBadLines is reportBadLines for a command without a progress bar.
+func listBadLines(term *terminal) func(*eventlog.BadLine) error {
+	return reportBadLines(progress{say: term.sayText}, false)
+}
+
+// withLogRemedy says what a log should hold, if the error is that none of its lines is valid.
+func withLogRemedy(err error) error {
+	if !errors.As(err, new(*eventlog.UnusableError)) {
+		return err
+	}
+	return &remedyError{err,
+		`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
+}

@@ -55,7 +55,7 @@ func (m *modelStore) get(_ context.Context, q leader.Query) (*leader.Message, er
 	m.gets++
 	cold := m.search(q.Seq, q.Seq)
 	m.mu.Unlock()
-	time.Sleep(time.Duration(cold) * m.readTime)
+	<-time.After(time.Duration(cold) * m.readTime)
 	switch {
 	case q.Next == absentSubject || q.Seq > modelLast:
 		return nil, nil
@@ -110,7 +110,7 @@ func TestNoSearchIndexesMoreThanOneFile(t *testing.T) {
 	}
 	consumers := map[string]func(*modelStore){
 		"fast":            func(*modelStore) {},
-		"slow":            func(*modelStore) { time.Sleep(50 * time.Second) },
+		"slow":            func(*modelStore) { <-time.After(50 * time.Second) },
 		"across restarts": func(m *modelStore) { clear(m.used); m.restarts++ },
 	}
 	for audience, isVIP := range audiences {

@@ -170,7 +170,7 @@ func (v *valueCheck) nearMiss(body map[string]any, at int64) *membership.NearMis
 	anyCase := *v.of
 	anyCase.IgnoreCase = true
 	if compare, err := prepareComparison(&anyCase); err == nil && compare.holds(&x, at) {
-		miss.Hint = "add ci: true to ignore case"
+		miss.Hint = "case matters without ci: true"
 	}
 	return miss
 }

@@ -24,7 +24,7 @@ func TestNearMissNamesTheFilterAndTheValue(t *testing.T) {
 	for name, tc := range map[string]struct{ when, timeline, want string }{
 		"case": {
 			`{event: A, where: {name: {contains: shoe}}}`, `{at: 0s, event: A, properties: {name: Red Shoes}}`,
-			`name contains shoe; name is "Red Shoes"; add ci: true to ignore case`,
+			`name contains shoe; name is "Red Shoes"; case matters without ci: true`,
 		},
 		"final slash": {
 			`{page: /pricing}`, `{at: 0s, page: /pricing/}, {at: 1s, page: /other}`,

@@ -3,6 +3,8 @@ package destination
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -201,7 +203,7 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 		return f.keyedExit(ctx, d, last)
 	case superseded && last.seq <= d.began: // a past membership (rule 37b)
 		return verdict{skip: skipIgnored}, nil
-	case superseded && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaceable(d.record)):
+	case superseded && (d.onlyCurrent || f.precedesSkip(d.record) || f.replaces(last, d.record)):
 		return verdict{skip: SkipSuperseded}, nil
 	case f.joins && d.isMerge(usher.Exited):
 		return f.mergeExit(ctx, d)
@@ -212,10 +214,18 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 	return verdict{send: d.record}, nil
 }
 
-// replaceable reports whether a later transition makes this one needless (rule 35d). An anonymous user's exit may
-// carry the address of a profile that the later one does not reach.
-func (f *filter) replaceable(r *record) bool {
-	return f.stateOnly && (r.Type == usher.Entered || r.UserID != "" || len(r.carried()) == 0)
+// replaces reports whether a membership's last transition makes an earlier one needless (rule 35d). An anonymous
+// user's exit may carry the address of a profile, which the last one is sure to reach only with the same values.
+func (f *filter) replaces(last, r *record) bool {
+	if !f.stateOnly {
+		return false
+	}
+	if r.Type == usher.Entered || r.UserID != "" {
+		return true
+	}
+	values := r.carried()
+	sameProfile := last.UserID == "" && maps.EqualFunc(values, last.carried(), slices.Equal)
+	return len(values) == 0 || sameProfile
 }
 
 // latest returns the last transition of r's membership record. A transition that

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"testing"
@@ -42,5 +43,37 @@ func TestPastMembershipsAreNotCounted(t *testing.T) {
 		if err != nil || got.skip != want {
 			t.Errorf("the last transition is %d: got %q, %v, want %q", last, got.skip, err, want)
 		}
+	}
+}
+
+func TestLoadFillsItsBatchesAfterTheCheck(t *testing.T) {
+	t.Parallel()
+	for _, rate := range []float64{0, 1} {
+		t.Run(fmt.Sprint("rate ", rate), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				const entries = 1000
+				r := newRig(t, storedConfig(preset.Config{}), preset.Limits{Items: 15, Rate: rate}, always(http.StatusOK))
+				r.extend(time.Time{})
+				r.toggleMany("user", entries)
+				pass(0)
+				var want []string
+				for i, d := range r.untried {
+					d.onlyCurrent, d.initial, d.began = true, true, 2*entries
+					if i%20 == 0 {
+						want = append(want, string(d.Key)+" entered")
+					} else {
+						r.last[d.subject] = &record{seq: d.seq + entries}
+					}
+				}
+				r.extend(time.Now().Add(time.Hour))
+				pass(5 * time.Second)
+				requests, got := r.seen()
+				slices.Sort(got)
+				slices.Sort(want)
+				if requests != 4 || !slices.Equal(got, want) {
+					t.Errorf("got %d requests with %v, want 4 with %v", requests, got, want)
+				}
+			})
+		})
 	}
 }

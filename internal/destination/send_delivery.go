@@ -96,6 +96,8 @@ type delivery struct {
 	initial bool
 	// began is the subscription's, if initial is set. It is 0 in a redrive.
 	began uint64
+	// gathered is set once it has passed a check. An initial entry waits for a full batch only then.
+	gathered bool
 	// reopened is set for the retry of an open entry, which is acknowledged already.
 	reopened *openEntry
 	// inPlaceOf is the guest's entry that a campaign sends this one for, or nil.

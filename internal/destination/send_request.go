@@ -40,12 +40,13 @@ type policy struct {
 	retriesEndpoint bool
 }
 
-// plan is a request's batch, sorted by the action for each delivery. Each is in one of send, later and settled.
+// plan is a request's batch, sorted by the action for each delivery. Each is in one of its lists.
 type plan struct {
 	send    []*delivery
 	items   []preset.Item // one for each of send
 	bytes   int           // of all encoded items, also those that did not fit
 	later   []*delivery   // each with its due time
+	members []*delivery   // that wait for a full batch
 	settled []outcome
 }
 
@@ -58,6 +59,7 @@ func (p *plan) postpone(d *delivery, wait time.Duration) {
 // attempt checks and sends a batch. It returns the deliveries that have ended, and queues the others.
 func (s *scheduler) attempt(ctx context.Context, r *request) []outcome {
 	p := s.prepare(ctx, r.batch)
+	s.gather(&p, time.Now())
 	started := time.Now()
 	var result preset.Result
 	if len(p.items) > 0 {
@@ -80,6 +82,7 @@ func (s *scheduler) attempt(ctx context.Context, r *request) []outcome {
 	for _, d := range p.later {
 		s.delay(d, d.due)
 	}
+	s.members = append(s.members, p.members...)
 	if len(p.items) == 0 {
 		r.refund()
 		return p.settled

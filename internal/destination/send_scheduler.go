@@ -60,6 +60,9 @@ type scheduler struct {
 	retries []*delivery   // ready again
 	halves  [][]*delivery // of failed batches
 	waiting byDue         // not ready; also those that have left their lanes after a gap (rule 38b)
+	members []*delivery   // of a load; they have passed a check, and wait for a full batch
+
+	gatherUntil time.Time // gatherFor after a load last dropped an entry
 
 	gapRoom  gapRoom
 	requests int // from next until finish
@@ -360,6 +363,7 @@ func (s *scheduler) pick(now time.Time) (*request, time.Time) {
 
 // fill returns a batch of untried deliveries, or when one will be due. The caller holds s.mu.
 func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
+	at = s.releaseMembers(now)
 	partial := len(s.untried) > 0 && len(s.untried) < s.limits.Items
 	if partial {
 		if due := s.untried[0].arrived.Add(batchWait); due.After(now) {
@@ -377,7 +381,7 @@ func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
 		batch = append(batch, d)
 		size += d.size
 	}
-	return batch, time.Time{}
+	return batch, at
 }
 
 // followsMerge reports whether a user's entry must wait for the anonymous ID's
@@ -401,7 +405,8 @@ func (s *scheduler) followsMerge(d *delivery) bool {
 // run of failing users. The caller holds s.mu.
 func (s *scheduler) pickProbe(now time.Time) (*request, time.Time) {
 	s.untried = append(s.untried, slices.Concat(s.halves...)...)
-	s.halves = nil
+	s.untried = append(s.untried, s.members...)
+	s.halves, s.members = nil, nil
 	untried := len(s.untried) > 0
 	if !untried && len(s.retries) == 0 {
 		return nil, time.Time{}

@@ -82,17 +82,19 @@ func TestSpacingKeepsAUsersEntryBehindTheAnonymousExit(t *testing.T) {
 	})
 }
 
-func TestAnonymousExitWithCarriedDataIsNotReplaced(t *testing.T) {
+func TestAnonymousExitIsReplacedOnlyWithTheSameValues(t *testing.T) {
 	t.Parallel()
 	f := &filter{stateOnly: true}
+	last := &record{data: []byte(`{"type": "entered", "data": {"email": "new@example.com"}}`)}
 	for body, want := range map[string]bool{
+		`{"type": "exited", "data": {"email": "new@example.com"}}`:                  true,
 		`{"type": "exited", "data": {"email": "ann@example.com"}}`:                  false,
 		`{"type": "exited", "data": {"email": "ann@example.com"}, "userId": "ann"}`: true,
 		`{"type": "entered", "data": {"email": "ann@example.com"}}`:                 true,
 		`{"type": "exited"}`: true,
 	} {
 		r, err := newRecord("", 1, time.Time{}, nil, []byte(body))
-		if got := f.replaceable(r); err != nil || got != want {
+		if got := f.replaces(last, r); err != nil || got != want {
 			t.Errorf("%s: got %t and %v, want %t", body, got, err, want)
 		}
 	}

@@ -72,7 +72,7 @@ func TestBenchCustomers(t *testing.T) {
 		processes   int
 	}{
 		"embedded":  {"", "idle load restart exits-traits exits-time exits-edit new-100 returning-10 returning-100 unmatched trait pause erase visits", 1},
-		"pages":     {"--rows pages", "idle load restart pages-50 pages-0", 1},
+		"pages":     {"--rows pages,subscribers", "idle load restart pages-50 pages-0 members memberset consume group", 1},
 		"two nodes": {"--nodes 2 --rows rolling -- --sessions-max 1000", "idle load restart rolling", 3},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (pages only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			" (pages and subscribers only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
 			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
@@ -56,7 +56,7 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	}
 	if !f.Changed("rows") {
 		s.Rows = slices.DeleteFunc(all, func(row string) bool {
-			return row == bench.RowPages || (row == bench.RowRolling && !nodesGiven)
+			return row == bench.RowPages || row == bench.RowSubscribers || (row == bench.RowRolling && !nodesGiven)
 		})
 	}
 	if s.Replicas > 1 {
@@ -129,6 +129,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	}
 	if slices.Contains(r.Settings.Rows, bench.RowPages) {
 		audiences += " and seven for pages"
+	}
+	if slices.Contains(r.Settings.Rows, bench.RowSubscribers) {
+		audiences += " and eight for subscribers"
 	}
 	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified",
 		count(r.Settings.Customers, "customer"), audiences)

@@ -25,11 +25,13 @@ const (
 	RowErase     = "erase"     // one erasure
 	RowRolling   = "rolling"   // returning customers while each node restarts; needs separate servers
 	RowVisits    = "visits"    // visits of stored customers at full speed, with 100 more audiences
+
+	RowSubscribers = "subscribers" // subscribers load the members; every customer enters seven more audiences
 )
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
-	return []string{RowExits, RowReturning, RowPages, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
+	return []string{RowExits, RowReturning, RowPages, RowSubscribers, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
 }
 
 // CustomerSettings describe a run of [RunCustomers]. The caller validates them.

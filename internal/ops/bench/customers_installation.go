@@ -68,6 +68,9 @@ func (in *installation) open() error {
 	if in.measuresPages() {
 		audiences += pageAudiences
 	}
+	if in.measuresSubscribers() {
+		audiences += subscriberAudiences
+	}
 	apply := func() error { return in.operate("apply", in.definitions(audiences)) }
 	return inOrder(apply, in.awaitBalance, in.traffic.showCoupon, in.until(in.hasMembers), in.warmUp)
 }

@@ -58,7 +58,7 @@ func (in *installation) operations() []operation {
 		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
 		{name: "returning-10", title: "Returning customers, 10/s", option: RowReturning, run: in.arrivals(slowArrivals, customers)},
 		{name: "returning-100", title: "Returning customers, 100/s", option: RowReturning, run: in.saved(in.arrivals(fastArrivals, customers))},
-	}, in.pageOperations(), []operation{
+	}, in.pageOperations(), in.subscriberOperations(), []operation{
 		{name: RowUnmatched, title: "New audience that nobody matches", option: RowUnmatched, run: in.settled(in.addUnmatched)},
 		{name: RowTrait, title: "New trait audience that 1% match", option: RowTrait, run: in.settled(in.addTraitAudience)},
 		{name: RowPause, title: "Pausing just after another edit", option: RowPause, run: in.settled(in.pauseAfterEdit)},
@@ -166,7 +166,7 @@ func (in *installation) load(row *Row) error {
 
 func (in *installation) publishCustomers() error {
 	return in.publishTraits(in.Customers, func(i int) (usher.UserKey, []byte) {
-		return usher.UserKey(workload.CustomerID(i)), workload.CustomerTraits(i)
+		return usher.UserKey(workload.CustomerID(i)), in.customerTraits(i)
 	})
 }
 

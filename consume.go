@@ -18,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/gap"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
@@ -261,6 +262,8 @@ type dispatcher struct {
 	stopping chan struct{}  // closed at shutdown: no new attempt starts
 	workers  sync.WaitGroup // one goroutine per user
 
+	beforeAck func(stored time.Time) // see [backlog.Guard]; it does not wait during shutdown
+
 	skipErasureCheck atomic.Bool // the client lacks the permission to check for erasures
 
 	mu          sync.Mutex
@@ -277,6 +280,7 @@ type delivery struct {
 	transition Transition
 	seq        uint64 // in the stream
 	prevSeq    uint64 // sequence of the membership record's previous transition, or 0
+	stored     time.Time
 	received   time.Time
 	msg        jetstream.Msg // the latest copy; a reconnection can cause a redelivery
 }
@@ -295,9 +299,8 @@ func newDispatcher(
 
 // run dispatches messages until ctx ends, and then waits for the running handlers.
 func (c *dispatcher) run(ctx context.Context) error {
-	if !c.load.listed && !c.load.unchecked {
-		leader.Preload(ctx, c.client.nc, c.consumer.CachedInfo(), c.load.end)
-	}
+	guard := backlog.NewGuard(c.client.nc, c.consumer.CachedInfo())
+	c.beforeAck = func(stored time.Time) { guard.BeforeAck(ctx, stored) }
 	messages, err := c.consumer.Messages(
 		jetstream.PullPriorityGroup(consumeGroup), jetstream.PullMaxMessages(consumePendingMax),
 		jetstream.PullExpiry(pullExpiry), jetstream.WithMessagesErrOnMissingHeartbeat(false))
@@ -309,10 +312,7 @@ func (c *dispatcher) run(ctx context.Context) error {
 	var alive sync.WaitGroup
 	alive.Go(func() { c.heartbeat(work) })
 	for err == nil {
-		var m jetstream.Msg
-		if m, err = messages.Next(jetstream.NextContext(ctx)); err == nil {
-			err = c.enqueue(work, m)
-		}
+		err = c.receive(ctx, work, guard, messages)
 	}
 	close(c.stopping)
 	nakBuffered(messages)
@@ -323,6 +323,35 @@ func (c *dispatcher) run(ctx context.Context) error {
 	alive.Wait()
 	c.unpin()
 	return classify(err)
+}
+
+// receive enqueues messages, and returns nil when the connection breaks. The iterator pulls only within Next, so the
+// guard precedes the first pull of each connection.
+func (c *dispatcher) receive(ctx, work context.Context, guard *backlog.Guard, messages jetstream.MessagesContext) error {
+	broken := c.client.nc.StatusChanged(nats.RECONNECTING)
+	defer c.client.nc.RemoveStatusListener(broken)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	connected, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() {
+		select {
+		case <-broken:
+			cancel()
+		case <-connected.Done():
+		}
+	})
+	guard.BeforePull(connected)
+	for connected.Err() == nil {
+		m, err := messages.Next(jetstream.NextContext(connected))
+		if err == nil {
+			err = c.enqueue(work, m)
+		}
+		if err != nil && !errors.Is(err, context.Canceled) {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 // nakBuffered stops pulling, and returns the buffered messages to the server for redelivery.
@@ -355,7 +384,7 @@ func (c *dispatcher) enqueue(ctx context.Context, m jetstream.Msg) error {
 	if err != nil { // dead-letter it: a later version may be able to decode it
 		return m.TermWithReason(err.Error())
 	}
-	d := &delivery{transition: t, seq: meta.Sequence.Stream, received: time.Now(), msg: m}
+	d := &delivery{transition: t, seq: meta.Sequence.Stream, stored: meta.Timestamp, received: time.Now(), msg: m}
 	d.prevSeq, _ = strconv.ParseUint(m.Headers().Get(nats.ExpectedLastSubjSeqHdr), 10, 64) // absent: 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -395,6 +424,7 @@ func (c *dispatcher) work(ctx context.Context, key UserKey) {
 		if end := c.handleWithRetries(ctx, d); errors.Is(end, errStopping) {
 			c.nak(d)
 		} else {
+			c.beforeAck(d.stored)
 			c.settle(ctx, d, end)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -139,11 +140,12 @@ func (r *Installation) lastOf(ctx context.Context, p int, kind subject.Kind) (m 
 
 // Transitions calls each for the stored transitions of the given audiences.
 func (r *Installation) Transitions(ctx context.Context, audiences []membership.AudienceKey, each func(*membership.Published)) error {
-	var filters []string
-	for _, a := range audiences {
-		filters = append(filters, subject.Transitions(string(a)), subject.ShadowTransitions(string(a)))
-	}
-	return r.conn.Scan(ctx, subject.StreamTransitions, bus.Range{Filters: filters}, func(m *jetstream.RawStreamMsg) error {
+	// With several filters, the server would hold the stream while it reads all files between two matches.
+	return r.conn.Scan(ctx, subject.StreamTransitions, bus.Range{}, func(m *jetstream.RawStreamMsg) error {
+		audience, _, _ := subject.ParseTransition(m.Subject)
+		if len(audiences) > 0 && !slices.Contains(audiences, membership.AudienceKey(audience)) {
+			return nil
+		}
 		var p membership.Published
 		if err := p.UnmarshalJSON(m.Data); err != nil {
 			return fmt.Errorf("%s: %w", m.Subject, err)

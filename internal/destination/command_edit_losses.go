@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
@@ -187,10 +188,6 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 	if info.NumPending == 0 && info.NumAckPending == 0 {
 		return nil
 	}
-	scan := bus.Range{Filters: subjectsOf(&info.Config), After: info.AckFloor.Stream}
-	if info.NumAckPending == 0 {
-		scan.After = info.Delivered.Stream
-	}
 	var delivered []*record // to a node, which may have settled them
 	count := func(r *record) {
 		if r.seq <= info.Delivered.Stream {
@@ -200,10 +197,7 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 		}
 	}
 	initial := make(map[string]*record) // by subject: an initial sync sends only the last transition of each
-	err := c.conn.Scan(ctx, subject.StreamTransitions, scan, func(m *jetstream.RawStreamMsg) error {
-		if m.Time.After(info.TimeStamp) {
-			return errEnough
-		}
+	err := c.eachPending(ctx, func(m *jetstream.RawStreamMsg) {
 		r, _ := newRecord(m.Subject, m.Sequence, m.Time, m.Header, m.Data) // an unreadable one is never sent
 		r.data = nil
 		switch dropped := c.drops(r); {
@@ -214,12 +208,11 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 		case dropped:
 			count(r)
 		}
-		return nil
 	})
 	for _, r := range initial {
 		count(r)
 	}
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil {
 		return err
 	}
 	settled, err := c.outcomeLog(info.Name).find(ctx, delivered)
@@ -227,6 +220,29 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 		c.drop.Pending += uint64(min(len(delivered)-len(settled), info.NumAckPending))
 	}
 	return err
+}
+
+// eachPending visits the consumer's backlog, one filter after the other. With several at once, the server would ignore
+// the indexes of some files.
+func (c *dropCounter) eachPending(ctx context.Context, visit func(*jetstream.RawStreamMsg)) error {
+	after := c.info.AckFloor.Stream
+	if c.info.NumAckPending == 0 {
+		after = c.info.Delivered.Stream
+	}
+	for _, filter := range backlog.Filters(&c.info.Config) {
+		scan := bus.Range{Filters: []string{filter}, After: after}
+		err := c.conn.Scan(ctx, subject.StreamTransitions, scan, func(m *jetstream.RawStreamMsg) error {
+			if m.Time.After(c.info.TimeStamp) {
+				return errEnough
+			}
+			visit(m)
+			return nil
+		})
+		if err != nil && !errors.Is(err, errEnough) {
+			return err
+		}
+	}
+	return nil
 }
 
 // countDeadLetters reads the advisories after the last contiguous one that a redrive or a discard has acknowledged.

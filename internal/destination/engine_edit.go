@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 )
 
@@ -29,7 +30,7 @@ var errEdited = errors.New("the destination has been edited")
 // followEdit gives an existing consumer the destination's subjects.
 func (e *Engine) followEdit(ctx context.Context, c jetstream.Consumer) (jetstream.Consumer, error) {
 	cfg := c.CachedInfo().Config
-	if slices.Equal(subjectsOf(&cfg), e.filterSubjects()) {
+	if slices.Equal(backlog.Filters(&cfg), e.filterSubjects()) {
 		return c, nil
 	}
 	if err := e.cfg.checkCurrent(ctx); err != nil {
@@ -41,14 +42,6 @@ func (e *Engine) followEdit(ctx context.Context, c jetstream.Consumer) (jetstrea
 		return nil, fmt.Errorf("change the consumer's subjects: %w", err)
 	}
 	return c, nil
-}
-
-// subjectsOf returns the subjects that a consumer reads.
-func subjectsOf(cfg *jetstream.ConsumerConfig) []string {
-	if len(cfg.FilterSubjects) == 0 {
-		return []string{cfg.FilterSubject}
-	}
-	return cfg.FilterSubjects
 }
 
 // checkCurrent returns errEdited if a stored destination has been edited since it was loaded.

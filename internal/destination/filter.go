@@ -242,6 +242,24 @@ func (f *filter) latest(ctx context.Context, r *record) (last *record, erased bo
 	return last, same == nil, err
 }
 
+// successor returns the first stored transition after r in its membership record, or nil. It goes back from the last
+// one, because a search would hold the stream for every file in between.
+func (f *filter) successor(ctx context.Context, r *record) (next *record, err error) {
+	for q := (query{Last: r.subject}); ; q = (query{Seq: next.predecessor}) {
+		found, err := f.read(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		if found == nil || found.subject != r.subject || found.seq <= r.seq {
+			return next, nil
+		}
+		next = found
+		if next.predecessor <= r.seq || next.predecessor >= next.seq {
+			return next, nil
+		}
+	}
+}
+
 // trigger sends an entry if its membership still lasts. It returns errBehind while that may be about to change.
 func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	if d.initial { // the destination was a mirror with from: members

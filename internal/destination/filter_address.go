@@ -99,7 +99,7 @@ func (f *filter) withEntryAddress(ctx context.Context, exit *record) (*record, e
 // afterChange returns the entry that follows an exit with the cause "changed". A trigger
 // that is still pending goes to the new address.
 func (f *filter) afterChange(ctx context.Context, d *delivery, exit *record) (verdict, error) {
-	entry, err := f.read(ctx, query{Seq: exit.seq + 1, Next: exit.subject})
+	entry, err := f.successor(ctx, exit)
 	if err != nil || entry == nil {
 		return await(d, mergeWindow, verdict{skip: SkipLeft}), err
 	}

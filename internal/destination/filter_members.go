@@ -48,6 +48,9 @@ func (d *delivery) awaitsGathering() bool { return d.began > 0 && !d.gathered }
 // gather takes the members out of a load's request that is not full. If 2% of the entries are current, the check leaves
 // one or two of a batch of 75. Those wait for the members of the next batches, and are checked again with them.
 func (s *scheduler) gather(p *plan, now time.Time) {
+	if s.limits.Items <= 1 {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if slices.ContainsFunc(p.settled, func(o outcome) bool { return o.awaitsGathering() }) {

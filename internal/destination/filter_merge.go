@@ -142,7 +142,7 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 // continuation returns the user's entry that continues a superseded entry.
 func (f *filter) continuation(ctx context.Context, d *delivery, entry *record) (verdict, error) {
 	left := verdict{skip: SkipLeft}
-	exit, err := f.read(ctx, query{Seq: entry.seq + 1, Next: entry.subject})
+	exit, err := f.successor(ctx, entry)
 	switch {
 	case err != nil || exit == nil || exit.predecessor != entry.seq:
 		return left, err

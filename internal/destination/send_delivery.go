@@ -204,12 +204,16 @@ func streamReader(nc *nats.Conn) reader {
 			}
 			return nil, fmt.Errorf("read a membership record: %w", err)
 		}
-		if m == nil {
-			return nil, nil
-		}
-		header, _ := nats.DecodeHeadersMsg(m.Headers) // nil if there is none
-		// An unreadable message still supersedes the earlier ones, and fails when it is sent.
-		r, _ := newRecord(m.Subject, m.Seq, m.Time, header, m.Data)
-		return r, nil
+		return recordOf(m), nil
 	}
+}
+
+// recordOf converts a message, which may be nil. An unreadable one still supersedes the earlier ones, and fails when it
+// is sent.
+func recordOf(m *leader.Message) *record {
+	if m == nil {
+		return nil
+	}
+	r, _ := newRecord(m.Subject, m.Seq, m.Time, m.Header(), m.Data)
+	return r
 }

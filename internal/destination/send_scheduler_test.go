@@ -104,13 +104,8 @@ func (r *rig) read(_ context.Context, q query) (*record, error) {
 	if q.Last != "" {
 		return r.last[q.Last], nil
 	}
-	for seq := q.Seq; q.Next != "" && seq <= uint64(len(r.stream)); seq++ {
-		if r.stream[seq].subject == q.Next {
-			return r.stream[seq], nil
-		}
-	}
 	if q.Next != "" {
-		return nil, nil
+		return nil, errors.New("a search would hold the stream")
 	}
 	return r.stream[q.Seq], nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -80,6 +81,7 @@ type inspector struct {
 	listed    int                                // of those that responded
 	now       time.Time                          // by the servers' clock
 	parked    jetstream.Stream                   // nil until it is needed
+	stream    jetstream.StreamState              // of the transitions
 	gaps      func() *intake.State
 }
 
@@ -88,7 +90,7 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the transitions: %w", err)
 	}
-	in := &inspector{js: js, consumers: make(map[string]*jetstream.ConsumerInfo)}
+	in := &inspector{js: js, stream: stream.CachedInfo().State, consumers: make(map[string]*jetstream.ConsumerInfo)}
 	in.gaps = sync.OnceValue(func() *intake.State { return intake.Read(ctx, js, in.now) })
 	if in.count, in.now = stream.CachedInfo().State.Consumers, stream.CachedInfo().TimeStamp; in.count == 0 {
 		return in, nil
@@ -187,21 +189,12 @@ func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.Consum
 }
 
 // oldestPending returns a consumer's first transition that is not acknowledged, or nil.
-func (in *inspector) oldestPending(ctx context.Context, info *jetstream.ConsumerInfo) (oldest *record, err error) {
-	from := info.AckFloor.Stream
-	if info.NumAckPending == 0 {
-		from = info.Delivered.Stream
+func (in *inspector) oldestPending(ctx context.Context, info *jetstream.ConsumerInfo) (*record, error) {
+	m, err := backlog.Oldest(ctx, in.js.Conn(), &in.stream, info)
+	if err != nil {
+		return nil, fmt.Errorf("read the oldest pending transition: %w", err)
 	}
-	for _, filter := range subjectsOf(&info.Config) {
-		first, err := streamReader(in.js.Conn())(ctx, query{Seq: from + 1, Next: filter})
-		if err != nil {
-			return nil, err
-		}
-		if first != nil && (oldest == nil || first.seq < oldest.seq) {
-			oldest = first
-		}
-	}
-	return oldest, nil
+	return recordOf(m), nil
 }
 
 // deadLetters counts the advisories that no redrive has acknowledged.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/gap"
-	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 // subscription is one process's use of a destination's consumer. It stands by, or has one term.
@@ -26,6 +26,7 @@ type subscription struct {
 	consumer jetstream.Consumer
 	began    uint64 // see beganKey
 	puller   *puller
+	guard    *backlog.Guard
 	abort    context.CancelCauseFunc // ends run
 	pollNow  chan struct{}           // has a value while a poll is wanted before its time
 	reports  *rate.Limiter
@@ -35,6 +36,8 @@ type subscription struct {
 	// closedUpTo is a sequence up to which a campaign has no open entry.
 	closedUpTo atomic.Uint64
 	strays     strays
+	// beforeAck waits for the guard, but not once run is ending.
+	beforeAck func(stored time.Time)
 
 	mu       sync.Mutex // guards the fields below, and those of the term
 	term     *term      // nil on standby
@@ -90,6 +93,7 @@ func newSubscription(e *Engine, consumer jetstream.Consumer) *subscription {
 		Engine:   e,
 		consumer: consumer,
 		began:    began,
+		guard:    backlog.NewGuard(e.nc, info),
 		pollNow:  make(chan struct{}, 1),
 		reports:  rate.NewLimiter(rate.Every(reportEvery), reportBurst),
 		logGap:   rate.Sometimes{Interval: time.Second},
@@ -103,7 +107,11 @@ func newSubscription(e *Engine, consumer jetstream.Consumer) *subscription {
 func (s *subscription) run(ctx context.Context) error {
 	ctx, s.abort = context.WithCancelCause(ctx)
 	defer s.abort(nil)
+	s.beforeAck = func(stored time.Time) { s.guard.BeforeAck(ctx, stored) }
 	s.prepareConsumer(ctx)
+	if ctx.Err() != nil { // a pull would search the files that the guard has not reached
+		return context.Cause(ctx)
+	}
 	stopOutcomes := s.outcomes.start(ctx)
 	stopPulling := s.startPulling(ctx)
 
@@ -136,9 +144,7 @@ func (s *subscription) prepareConsumer(ctx context.Context) {
 		start.window = s.idleWindow()
 	}
 	s.update(ctx, info, start)
-	if !startedWithList(info) {
-		leader.Preload(ctx, s.nc, info, s.began)
-	}
+	s.guard.BeforePull(ctx)
 }
 
 // startPulling runs the puller, which outlasts ctx. Once stop has returned, no message is received.
@@ -277,6 +283,7 @@ func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
 
 // complete acknowledges deliveries, and removes them from the term.
 func (s *subscription) complete(ctx context.Context, outcomes []outcome) {
+	s.beforeAck(outcomes[0].stored)
 	if s.acknowledge(ctx, outcomes) != nil {
 		return // the term is over, and the next one sends them again
 	}

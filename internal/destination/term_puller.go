@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 )
 
 const (
@@ -33,6 +34,7 @@ const (
 // change its interval, and an idle destination must cost almost nothing.
 type puller struct {
 	nc       *nats.Conn
+	guard    *backlog.Guard
 	subject  string
 	unpinned time.Duration // the interval without the pin
 	receive  func(*nats.Msg)
@@ -57,6 +59,7 @@ type pullRequest struct {
 func (s *subscription) newPuller() *puller {
 	p := &puller{
 		nc:       s.nc,
+		guard:    s.guard,
 		subject:  "$JS.API.CONSUMER.MSG.NEXT." + subject.StreamTransitions + "." + s.durable,
 		unpinned: pullEvery,
 		receive:  s.receive,
@@ -78,7 +81,10 @@ func (p *puller) run(ctx context.Context) error {
 	}
 	closed := whenClosed(sub)
 	for n := 0; ; n++ {
-		next := p.pull(inbox + strconv.Itoa(n))
+		next := pullEvery
+		if p.guard.BeforePull(ctx); ctx.Err() == nil {
+			next = p.pull(inbox + strconv.Itoa(n))
+		}
 		select {
 		case <-time.After(next):
 		case <-p.again:

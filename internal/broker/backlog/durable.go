@@ -1,0 +1,161 @@
+package backlog
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/base/retry"
+)
+
+const (
+	// restFilesMax bounds the files that are indexed ahead of a reader whose filter is dense. Each index takes a megabyte.
+	restFilesMax = 2048
+	// renewalGrace is how long after a renewal is due the indexes are sure to be there.
+	renewalGrace = 25 * time.Second
+	// guardAttempts bounds the passes that one call of a guard begins.
+	guardAttempts = 3
+	// connectedPoll is how often a guard checks whether its connection is back.
+	connectedPoll = 20 * time.Millisecond
+)
+
+// ClearRest prepares every search from a sequence to the end, for a reader that cannot call [Scout.Clear] before each
+// pull. If more than restFilesMax files remain, it does only what Clear does.
+func (s *Scout) ClearRest(ctx context.Context, next uint64) (err error) {
+	s.Reset()
+	if err := s.refresh(ctx, next); err != nil || s.survey.complete {
+		return err
+	}
+	if next <= s.survey.first {
+		if next, err = s.firstMatch(ctx); err != nil {
+			return err
+		}
+	}
+	if min(s.survey.filesFrom(next), s.survey.bytes/fileBytes) > restFilesMax {
+		return s.Clear(ctx, next)
+	}
+	return s.indexRest(ctx, next)
+}
+
+// Guard runs a scout for a pinned durable consumer, which would lose its pin if it stopped pulling. It is safe for
+// concurrent use. It only saves time, so it reports no failure.
+//
+// A consumer that pulls can fall behind only while its window is full, and searches again at the next acknowledgement.
+// So the guard has the files indexed before the first pull, and renews them before acknowledgements. If a receiver is
+// down for a day, the server keeps no index meanwhile, and the first acknowledgement afterwards waits for a new pass.
+type Guard struct {
+	nc       *nats.Conn
+	consumer func(context.Context) (*jetstream.ConsumerInfo, error)
+	// rewinds is set without replicas. After the server's restart, such a consumer searches from its last delivery.
+	rewinds bool
+
+	connections atomic.Uint64 // how many the client had made at the last BeforePull that prepared
+	prepared    atomic.Pointer[time.Time]
+
+	turn  chan struct{} // has a value while the scout is in use
+	scout *Scout
+}
+
+// NewGuard returns a guard for a consumer of TRANSITIONS.
+func NewGuard(nc *nats.Conn, info *jetstream.ConsumerInfo) *Guard {
+	js := newStore(nc).js
+	return &Guard{
+		nc:      nc,
+		rewinds: info.Cluster == nil || len(info.Cluster.Replicas) == 0,
+		turn:    make(chan struct{}, 1),
+		scout:   NewScout(nc, Filters(&info.Config)...),
+		consumer: func(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+			defer cancel()
+			consumer, err := js.Consumer(ctx, info.Stream, info.Name)
+			if err != nil {
+				return nil, err
+			}
+			return consumer.CachedInfo(), nil
+		},
+	}
+}
+
+// Filters returns the subjects that a consumer reads.
+func Filters(cfg *jetstream.ConsumerConfig) []string {
+	if len(cfg.FilterSubjects) == 0 {
+		return []string{cfg.FilterSubject}
+	}
+	return cfg.FilterSubjects
+}
+
+// BeforePull returns when the consumer may pull. It sends requests only at its first call, and after a reconnection.
+func (g *Guard) BeforePull(ctx context.Context) {
+	if !g.rewinds && g.connections.Load() > 0 {
+		return
+	}
+	for g.nc.IsReconnecting() && retry.Sleep(ctx, connectedPoll) == nil {
+		continue // the client would buffer the pull, and send it first
+	}
+	if n := g.scout.store.reconnects() + 1; g.connections.Swap(n) != n {
+		g.prepared.Store(nil)
+		g.prepare(ctx)
+	}
+}
+
+// BeforeAck returns when a transition that was stored at some time may be acknowledged. If that is recent, so are the
+// files after it, which the server has indexed while it wrote them.
+func (g *Guard) BeforeAck(ctx context.Context, stored time.Time) {
+	if time.Since(stored) < renewAfter || g.preparedWithin(renewAfter) {
+		return
+	}
+	if renewing := len(g.turn) > 0; renewing && g.preparedWithin(renewAfter+renewalGrace) {
+		return
+	}
+	g.prepare(ctx)
+}
+
+func (g *Guard) preparedWithin(d time.Duration) bool {
+	at := g.prepared.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+// prepare has the files ahead of the consumer indexed, unless another caller has just done that.
+func (g *Guard) prepare(ctx context.Context) {
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+	case <-ctx.Done():
+		return
+	}
+	if g.preparedWithin(renewAfter) {
+		return
+	}
+	if next, behind := g.position(ctx); behind {
+		for n := 1; g.scout.ClearRest(ctx, next) != nil; n++ {
+			if n == guardAttempts || retry.Sleep(ctx, time.Second) != nil {
+				break
+			}
+		}
+	}
+	g.prepared.Store(new(time.Now()))
+}
+
+// position returns where the consumer's next search may begin, and whether that may pass many files without a match.
+func (g *Guard) position(ctx context.Context) (next uint64, behind bool) {
+	stream, err := g.scout.store.info(ctx)
+	if err != nil {
+		return 0, false
+	}
+	l := layoutOf(&stream.State)
+	if l.isShort(l.first) {
+		return 0, false
+	}
+	c, err := g.consumer(ctx)
+	if err != nil {
+		return 0, false
+	}
+	next = c.Delivered.Stream + 1
+	// Without replicas, the server does not report how far a search that found nothing has moved the consumer.
+	atEnd := c.NumPending == 0 && c.NumWaiting > 0 && c.NumAckPending < c.Config.MaxAckPending
+	fewOthers := l.isShort(next+c.NumPending) || stream.State.Msgs < c.NumPending+shortFiles*l.perFile
+	return next, !atEnd && !fewOthers
+}

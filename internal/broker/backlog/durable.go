@@ -16,8 +16,8 @@ const (
 	restFilesMax = 2048
 	// renewalGrace is how long after a renewal is due the indexes are sure to be there.
 	renewalGrace = 25 * time.Second
-	// guardAttempts bounds the passes that one call of a guard begins.
-	guardAttempts = 3
+	// pullAttempts bounds the passes before a pull. A server that has just started may not respond yet.
+	pullAttempts = 3
 	// connectedPoll is how often a guard checks whether its connection is back.
 	connectedPoll = 20 * time.Millisecond
 )
@@ -97,7 +97,7 @@ func (g *Guard) BeforePull(ctx context.Context) {
 	}
 	if n := g.scout.store.reconnects() + 1; g.connections.Swap(n) != n {
 		g.prepared.Store(nil)
-		g.prepare(ctx)
+		g.prepare(ctx, pullAttempts)
 	}
 }
 
@@ -110,7 +110,7 @@ func (g *Guard) BeforeAck(ctx context.Context, stored time.Time) {
 	if renewing := len(g.turn) > 0; renewing && g.preparedWithin(renewAfter+renewalGrace) {
 		return
 	}
-	g.prepare(ctx)
+	g.prepare(ctx, 1)
 }
 
 func (g *Guard) preparedWithin(d time.Duration) bool {
@@ -119,7 +119,7 @@ func (g *Guard) preparedWithin(d time.Duration) bool {
 }
 
 // prepare has the files ahead of the consumer indexed, unless another caller has just done that.
-func (g *Guard) prepare(ctx context.Context) {
+func (g *Guard) prepare(ctx context.Context, attempts int) {
 	select {
 	case g.turn <- struct{}{}:
 		defer func() { <-g.turn }()
@@ -129,33 +129,34 @@ func (g *Guard) prepare(ctx context.Context) {
 	if g.preparedWithin(renewAfter) {
 		return
 	}
-	if next, behind := g.position(ctx); behind {
-		for n := 1; g.scout.ClearRest(ctx, next) != nil; n++ {
-			if n == guardAttempts || retry.Sleep(ctx, time.Second) != nil {
-				break
-			}
+	for n := 1; g.pass(ctx) != nil && n < attempts; n++ {
+		if g.nc.IsClosed() || retry.Sleep(ctx, time.Second) != nil {
+			return
 		}
 	}
 	g.prepared.Store(new(time.Now()))
 }
 
-// position returns where the consumer's next search may begin, and whether that may pass many files without a match.
-func (g *Guard) position(ctx context.Context) (next uint64, behind bool) {
+// pass runs the scout if the consumer's searches may cross many files without a match.
+func (g *Guard) pass(ctx context.Context) error {
 	stream, err := g.scout.store.info(ctx)
 	if err != nil {
-		return 0, false
+		return err
 	}
 	l := layoutOf(&stream.State)
 	if l.isShort(l.first) {
-		return 0, false
+		return nil
 	}
 	c, err := g.consumer(ctx)
 	if err != nil {
-		return 0, false
+		return err
 	}
-	next = c.Delivered.Stream + 1
+	next := c.Delivered.Stream + 1
 	// Without replicas, the server does not report how far a search that found nothing has moved the consumer.
 	atEnd := c.NumPending == 0 && c.NumWaiting > 0 && c.NumAckPending < c.Config.MaxAckPending
 	fewOthers := l.isShort(next+c.NumPending) || stream.State.Msgs < c.NumPending+shortFiles*l.perFile
-	return next, !atEnd && !fewOthers
+	if atEnd || fewOthers {
+		return nil
+	}
+	return g.scout.ClearRest(ctx, next)
 }

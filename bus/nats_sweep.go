@@ -9,9 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
-	"github.com/usher-audiences/usher/internal/broker/backlog"
 )
 
 // errEnough ends a sweep early, without an error.
@@ -58,9 +56,6 @@ func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end
 // also asks when nothing has arrived for a while, because a message that is deleted meanwhile was counted as
 // pending and never arrives.
 func (c *Conn) sweepOnce(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
-	if err := c.prepareSearch(ctx, stream, &cfg); err != nil {
-		return err
-	}
 	reading, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var (
@@ -118,20 +113,6 @@ func (c *Conn) sweepOnce(ctx context.Context, stream string, cfg consumerConfig,
 		}
 		time.AfterFunc(lagPause, func() { notify(drained) })
 	}
-}
-
-// prepareSearch keeps a filtered consumer of TRANSITIONS from holding that stream for many files.
-func (c *Conn) prepareSearch(ctx context.Context, stream string, cfg *consumerConfig) error {
-	if stream != subject.StreamTransitions || len(cfg.Filters) == 0 {
-		return nil
-	}
-	scout := backlog.NewScout(c.nc, cfg.Filters...)
-	return c.retry(ctx, c.cfg.Patience, "index the files of "+stream, func() error {
-		if err := scout.ClearStart(ctx, cfg.StartSeq); err != nil {
-			return err
-		}
-		return scout.ClearRest(ctx, cfg.StartSeq)
-	})
 }
 
 func notify(c chan<- struct{}) {

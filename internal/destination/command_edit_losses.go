@@ -230,6 +230,7 @@ func (c *dropCounter) eachPending(ctx context.Context, visit func(*jetstream.Raw
 		after = c.info.Delivered.Stream
 	}
 	for _, filter := range backlog.Filters(&c.info.Config) {
+		backlog.PrepareScan(ctx, c.conn.NATS(), filter, after+1)
 		scan := bus.Range{Filters: []string{filter}, After: after}
 		err := c.conn.Scan(ctx, subject.StreamTransitions, scan, func(m *jetstream.RawStreamMsg) error {
 			if m.Time.After(c.info.TimeStamp) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
@@ -26,6 +26,14 @@ func (s *termSite) fillFiles() {
 		_, err := s.admin.js.Publish(s.t.Context(), subject.Transition("other", "zoe"), data)
 		testutil.Must(s.t, err)
 	}
+}
+
+// createIdleConsumer leaves a destination that no node runs.
+func (s *termSite) createIdleConsumer() {
+	s.apply(`"audience": "cart"`)
+	node := s.start("a", 0)
+	node.stop()
+	node.running.Wait()
 }
 
 // watchSteps returns a function that checks how the requests since its last call began: with "index", "pull" or "ack",
@@ -107,12 +115,14 @@ func TestDurableReadersHaveOldFilesIndexedFirst(t *testing.T) {
 	}
 }
 
-func TestScanOfAnAudienceHasOldFilesIndexedFirst(t *testing.T) {
+func TestPreviewOfAnEditHasOldFilesIndexedFirst(t *testing.T) {
 	withTermSite(t, func(t *testing.T, s *termSite) {
+		s.createIdleConsumer()
 		s.toggle("cart", "ann")
 		s.fillFiles()
 		wantFirst := s.watchSteps()
-		testutil.Must(t, s.admin.conn.EachTransitionOf(t.Context(), "cart", func(bus.Stored) bool { return true }))
+		c := &dropCounter{Service: s.admin, info: s.consumer()}
+		testutil.Must(t, c.eachPending(t.Context(), func(*jetstream.RawStreamMsg) {}))
 		pass(time.Second)
 		wantFirst("index", "pull")
 	})
@@ -131,10 +141,7 @@ func TestLagNeedsNoLongSearch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTermSite(t, func(t *testing.T, s *termSite) {
-				s.apply(`"audience": "cart"`)
-				node := s.start("a", 0)
-				node.stop()
-				node.running.Wait()
+				s.createIdleConsumer()
 				for step := range strings.FieldsSeq(tt.steps) {
 					if step == "files" {
 						s.fillFiles()

@@ -22,9 +22,9 @@ const (
 	connectedPoll = 20 * time.Millisecond
 )
 
-// ClearRest prepares every search from a sequence to the end, for a reader that cannot call [Scout.Clear] before each
+// clearRest prepares every search from a sequence to the end, for a reader that cannot call [Scout.Clear] before each
 // pull. If more than restFilesMax files remain, it does only what Clear does.
-func (s *Scout) ClearRest(ctx context.Context, next uint64) (err error) {
+func (s *Scout) clearRest(ctx context.Context, next uint64) (err error) {
 	s.Reset()
 	if err := s.refresh(ctx, next); err != nil || s.survey.complete {
 		return err
@@ -38,6 +38,14 @@ func (s *Scout) ClearRest(ctx context.Context, next uint64) (err error) {
 		return s.Clear(ctx, next)
 	}
 	return s.indexRest(ctx, next)
+}
+
+// PrepareScan precedes a filtered scan of TRANSITIONS from a sequence, or 0, to the end. It only saves time, so it
+// leaves a failure for the scan to report.
+func PrepareScan(ctx context.Context, nc *nats.Conn, filter string, start uint64) {
+	if s := NewScout(nc, filter); s.ClearStart(ctx, start) == nil {
+		_ = s.clearRest(ctx, start)
+	}
 }
 
 // Guard runs a scout for a pinned durable consumer, which would lose its pin if it stopped pulling. It is safe for
@@ -158,5 +166,5 @@ func (g *Guard) pass(ctx context.Context) error {
 	if atEnd || fewOthers {
 		return nil
 	}
-	return g.scout.ClearRest(ctx, next)
+	return g.scout.clearRest(ctx, next)
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -82,6 +84,7 @@ func newPopulation() *population {
 
 func readPopulation(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*population, error) {
 	p := newPopulation()
+	backlog.PrepareScan(ctx, conn.NATS(), subject.Transitions(string(key)), 0)
 	err := conn.EachTransitionOf(ctx, key, func(m bus.Stored) bool {
 		var t transition
 		if json.Unmarshal(m.Data, &t) == nil { // an unreadable one names no user

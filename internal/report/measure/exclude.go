@@ -9,6 +9,8 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -122,6 +124,7 @@ func (all *Enrollments) Exclude(ctx context.Context, conn *bus.Conn, x *Excluded
 		return nil
 	}
 	m := newMembers(all.collector, x)
+	backlog.PrepareScan(ctx, conn.NATS(), subject.Transitions(string(x.key)), 0)
 	err := conn.EachTransitionOf(ctx, x.key, func(stored bus.Stored) bool {
 		var t memberTransition
 		if json.Unmarshal(stored.Data, &t) == nil { // an unreadable one names no user

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/backlog"
 )
 
@@ -24,6 +25,12 @@ const (
 	pullEvery = time.Second
 	// idlePullEvery is the same for a node without the pin.
 	idlePullEvery = 15 * time.Second
+	// A backlog is sparse if it has less than one transition in sparseEvery, among at least sparseSpanMin. Each request
+	// is then for those of about fileSpan sequences, and is followed by a pause of at most sparsePauseMax.
+	sparseEvery    = 64
+	fileSpan       = 8192
+	sparseSpanMin  = 16 * fileSpan
+	sparsePauseMax = 250 * time.Millisecond
 
 	// The server ends a request with these statuses, among others.
 	statusExpired  = "408"
@@ -46,6 +53,18 @@ type puller struct {
 	reply    string     // of the latest request
 	received bool       // since the latest request
 	large    bool       // the next message exceeds pullBytesMax
+	end      uint64     // the stream's last sequence at the start; 0 if unknown
+	batch    int        // of the next request
+}
+
+// batchFor returns how many of the pending transitions after a sequence to request at once. While the server reads one
+// old file after the other, it stores only one live transition between two of them.
+func batchFor(pending, after, end uint64) int {
+	span := end - min(after, end)
+	if pending == 0 || span < max(sparseSpanMin, pending*sparseEvery) {
+		return pullMax
+	}
+	return int(max(1, pending*fileSpan/span))
 }
 
 type pullRequest struct {
@@ -56,7 +75,7 @@ type pullRequest struct {
 	Pin      string        `json:"id,omitempty"`
 }
 
-func (s *subscription) newPuller() *puller {
+func (s *subscription) newPuller(ctx context.Context) *puller {
 	p := &puller{
 		nc:       s.nc,
 		guard:    s.guard,
@@ -69,6 +88,13 @@ func (s *subscription) newPuller() *puller {
 	if s.cfg.host != nil {
 		p.unpinned = idlePullEvery
 	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if stream, err := s.js.Stream(ctx, subject.StreamTransitions); err == nil {
+		p.end = stream.CachedInfo().State.LastSeq
+	}
+	info := s.consumer.CachedInfo()
+	p.batch = batchFor(info.NumPending, info.Delivered.Stream, p.end)
 	return p
 }
 
@@ -85,9 +111,11 @@ func (p *puller) run(ctx context.Context) error {
 		if p.guard.BeforePull(ctx); ctx.Err() == nil {
 			next = p.pull(inbox + strconv.Itoa(n))
 		}
+		sent := time.Now()
 		select {
 		case <-time.After(next):
 		case <-p.again:
+			p.pause(ctx, time.Since(sent))
 		case <-closed:
 			return nats.ErrConnectionClosed
 		case <-ctx.Done():
@@ -95,6 +123,16 @@ func (p *puller) run(ctx context.Context) error {
 			<-closed
 			return nil
 		}
+	}
+}
+
+// pause waits for as long as a request for a sparse backlog has taken.
+func (p *puller) pause(ctx context.Context, took time.Duration) {
+	p.mu.Lock()
+	sparse := p.batch < pullMax
+	p.mu.Unlock()
+	if sparse {
+		_ = retry.Sleep(ctx, min(took, sparsePauseMax)) // run checks ctx
 	}
 }
 
@@ -113,7 +151,7 @@ func whenClosed(sub *nats.Subscription) <-chan struct{} {
 // always waiting.
 func (p *puller) pull(reply string) (next time.Duration) {
 	p.mu.Lock()
-	r := pullRequest{Batch: pullMax, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
+	r := pullRequest{Batch: p.batch, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
 	if p.large {
 		r.Batch, r.MaxBytes = 1, math.MaxInt32
 	}
@@ -146,6 +184,10 @@ func (p *puller) handle(m *nats.Msg) {
 		notify(p.again)
 	}
 	p.received = true
+	p.batch = pullMax // a redelivery needs no search, and a recovery must be quick
+	if meta, err := m.Metadata(); err == nil && meta.NumDelivered == 1 {
+		p.batch = batchFor(meta.NumPending, meta.Sequence.Stream, p.end)
+	}
 	p.mu.Unlock()
 	p.receive(m)
 }

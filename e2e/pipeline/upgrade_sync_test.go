@@ -31,9 +31,17 @@ const (
 ---
 {audience: renewing, when: {trait: renews, within_next: %.0[2]fm, tz: America/Vancouver}}
 ---
-{destination: renewal-list, audience: renewing, url: '%[1]s/renewal-list'}
----
 {destination: renewal-mail, audience: renewing, mode: trigger, url: '%[1]s/renewal-mail'}
+---
+{destination: sale-list, audience: sale, url: '%[1]s/sale-list'}
+---
+{destination: sale-mail, audience: sale, mode: trigger, url: '%[1]s/sale-mail'}
+`
+
+	// saleDefinitions must precede the contacts. Until finalizing, a constant date matches no new user.
+	saleDefinitions = `{attribute: sale_ends, value: {formula: "'%s'"}}
+---
+{audience: sale, when: {all: [{trait: tier, exists: true}, {attribute: sale_ends, within_next: 30d}]}}
 `
 )
 
@@ -60,7 +68,7 @@ func newCRM(t *testing.T) *crm {
 	return c
 }
 
-// definitions has an audience that only the newest level fills. A winter day begins in Vancouver at 07:00 UTC, but at
+// definitions has a reminder that finalizing makes due. A winter day begins in Vancouver at 07:00 UTC, but at
 // 08:00 by the release's zones, and the window ends in between.
 func (c *crm) definitions() string {
 	window := time.Until(c.renews.Add(7*time.Hour + 5*time.Minute))
@@ -90,10 +98,12 @@ func (c *crm) change(t *testing.T) {
 	c.export(t)
 }
 
-// expectCorrection expects the entries that finalizing causes at the mirror, and none at the trigger.
+// expectCorrection expects the entries that finalizing causes at the mirror. Of the triggers, only the reminder
+// that was waiting is sent.
 func (c *crm) expectCorrection() {
 	for n := range contacts {
-		c.owe("/renewal-list entered "+contact(n), 1)
+		c.owe("/sale-list entered "+contact(n), 1)
+		c.owe("/renewal-mail entered "+contact(n), 1)
 	}
 }
 

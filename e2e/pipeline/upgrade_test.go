@@ -64,7 +64,6 @@ func TestRollingUpgrade(t *testing.T) {
 	u.judgeLedger(false)
 	u.await("each message is sent once", u.crm.compare)
 	u.await("each page has its transitions", func() error { return u.pages.compare(u.ledger.read().events) })
-	t.Log(strings.Join(u.timeline, "\n"))
 }
 
 func newUpgrade(t *testing.T) *upgrade {
@@ -82,6 +81,7 @@ func newUpgrade(t *testing.T) *upgrade {
 		testutil.Must(t, u.list.client.PublishAsync(t.Context(), read))
 	}
 	u.startMirror()
+	u.apply(fmt.Sprintf(saleDefinitions, time.Now().AddDate(0, 0, 7).Format(time.DateOnly)))
 	u.apply(u.crm.definitions())
 	u.awaitCount("contacts", contacts)
 	u.pages = u.openPages()

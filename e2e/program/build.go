@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/base/level"
 )
 
 // Build builds a Go program, named by import path or by directory, into a new directory, and returns the
@@ -51,7 +53,7 @@ func seedFromBin(binary string) {
 func BuildNextEvaluation(root string) (string, error) {
 	const version, need = "const EvaluationVersion = ", "t.need = len(cond.Of)\n"
 	return BuildEdited(root+"/cmd/usher",
-		Edit{File: root + "/rules/compile_ruleset.go", Old: version, New: version + "int(level.Newest) + 1 // "},
+		Edit{File: root + "/rules/compile_ruleset.go", Old: version, New: fmt.Sprintf("%s%d // ", version, level.Newest+1)},
 		Edit{File: root + "/rules/compile.go", Old: need, New: need + "case audience.Any:\nt.need = min(2, len(cond.Of))\n"})
 }
 

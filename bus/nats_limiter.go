@@ -24,6 +24,10 @@ const (
 // longLimit is the timeout of large requests, and of those whose duration grows with the stored data.
 const longLimit = time.Minute
 
+// recordsResendEvery is the pause between resends of a read from a stream's leader, for which a visitor or a whole
+// partition may wait. With backoff, a read that is lost in an election of 9 s would be resent only after 16.
+const recordsResendEvery = 2 * time.Second
+
 // resendingLimiter returns a limiter for work that must finish however slow the server is. It resends each
 // request until the timeout. A caller that made no progress retries with twice the timeout.
 func resendingLimiter(limit time.Duration) *limiter {
@@ -48,7 +52,8 @@ func newLimiters(timeout time.Duration) limiters {
 		api: limiter{free: apiMax}, snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
 		reads:  limiter{free: apiMax, policy: requestPolicy{limit: 2 * timeout, resend: true}},
 		long:   limiter{free: longMax, policy: requestPolicy{limit: longLimit}},
-		direct: limiter{free: directMax, policy: large}, records: limiter{free: recordsMax, policy: large}, parts: limiter{free: partsMax, policy: large},
+		direct: limiter{free: directMax, policy: large}, parts: limiter{free: partsMax, policy: large},
+		records: limiter{free: recordsMax, policy: requestPolicy{limit: longLimit, resend: true, every: recordsResendEvery}},
 	}
 }
 

@@ -28,7 +28,7 @@ type requests struct {
 	next    uint64
 	calls   map[uint64]*call
 	timeout adaptiveTimeout
-	oldest  uint64 // lowest id answered since the last sweep; 0 if none
+	oldest  uint64 // lowest position answered since the last sweep; 0 if none
 }
 
 // requestPolicy says how to wait for a response. The zero value uses the adaptive timeout, and contributes
@@ -39,6 +39,8 @@ type requestPolicy struct {
 	// after the adaptive timeout, then with exponential backoff. A response to any attempt counts, so a busy
 	// server gets its time and a lost request is replaced early.
 	resend bool
+	// every, if set, replaces the backoff with a constant pause.
+	every time.Duration
 }
 
 // call is a request in flight.
@@ -123,11 +125,11 @@ func (r *requests) failAll(err error) {
 
 func (r *requests) received(m *nats.Msg) {
 	number, _, inBatch := strings.Cut(strings.TrimPrefix(m.Subject, r.prefix), ".")
-	id, err := strconv.ParseUint(number, 36, 64)
+	id, position, err := parseAttempt(number)
 	if err != nil || inBatch && isBatchProgress(m.Data) {
 		return
 	}
-	c := r.take(id)
+	c := r.take(id, position)
 	if c == nil {
 		return // already timed out
 	}
@@ -138,7 +140,29 @@ func (r *requests) received(m *nats.Msg) {
 	c.done(m, nil)
 }
 
-func (r *requests) take(id uint64) *call {
+// parseAttempt reads the token of a reply subject: a call's id, followed for a resend by "-" and its position.
+//
+// A position says where an attempt stands in the server's queue: a first attempt has its own id, and a resend the last
+// id before it. For example, calls 1 and 2 are lost in an election, and 1 is resent as "1-2". Its response must not
+// postpone call 2, which was sent earlier.
+func parseAttempt(token string) (id, position uint64, err error) {
+	first, second, resent := strings.Cut(token, "-")
+	id, err = strconv.ParseUint(first, 36, 64)
+	if err != nil || !resent {
+		return id, id, err
+	}
+	position, err = strconv.ParseUint(second, 36, 64)
+	return id, position, err
+}
+
+// nextAttempt returns a request as it is resent now.
+func (r *requests) nextAttempt(m *nats.Msg) *nats.Msg {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data, Reply: m.Reply + "-" + strconv.FormatUint(r.next, 36)}
+}
+
+func (r *requests) take(id, position uint64) *call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.calls[id]
@@ -148,8 +172,8 @@ func (r *requests) take(id uint64) *call {
 		}
 		delete(r.calls, id)
 	}
-	if r.oldest == 0 || id < r.oldest {
-		r.oldest = id
+	if r.oldest == 0 || position < r.oldest {
+		r.oldest = position
 	}
 	return c
 }
@@ -160,7 +184,7 @@ func (r *requests) sweep(now time.Time) {
 		c.done(nil, c.failure)
 	}
 	for _, m := range resend {
-		_ = r.nc.PublishMsg(m) // fails only without a connection, which also fails the call
+		_ = r.nc.PublishMsg(r.nextAttempt(m)) // fails only without a connection, which also fails the call
 	}
 }
 
@@ -181,11 +205,20 @@ func (r *requests) expired(now time.Time) (late []*call, resend []*nats.Msg) {
 			}
 		case c.policy.resend && now.After(c.since.Add(c.pause)):
 			resend = append(resend, c.m)
-			c.pause += min(c.pause, resendMax)
+			c.resent(now)
 		}
 	}
 	r.oldest = 0
 	return late, resend
+}
+
+// resent schedules the call's next resend.
+func (c *call) resent(now time.Time) {
+	if c.policy.every > 0 {
+		c.since, c.pause = now, c.policy.every
+		return
+	}
+	c.pause += min(c.pause, resendMax)
 }
 
 // postpone restarts the call's timer, because the server is still answering earlier requests:

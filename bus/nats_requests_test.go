@@ -113,7 +113,7 @@ func TestQueuedRequestsDoNotTimeOut(t *testing.T) {
 		missing, noticed := r.calls[lost].m, false
 		for id := uint64(1); id <= queued; id++ {
 			if id != lost {
-				r.take(id)
+				r.take(id, id)
 			}
 			now = now.Add(timeout / 2)
 			late, again := r.expired(now)
@@ -128,6 +128,55 @@ func TestQueuedRequestsDoNotTimeOut(t *testing.T) {
 		}
 		if !noticed {
 			t.Errorf("%s: the lost request never timed out", name)
+		}
+	}
+}
+
+func TestResponseToAResendPostponesOnlyLaterRequests(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	r := &requests{calls: map[uint64]*call{}}
+	send := func() *call {
+		r.next++
+		r.calls[r.next] = &call{pause: time.Second, deadline: now, failure: errTimeout, done: func(*nats.Msg, error) {}}
+		return r.calls[r.next]
+	}
+	send()
+	lost := send()
+	resend := r.nextAttempt(&nats.Msg{Reply: "1"})
+	send()
+	r.received(&nats.Msg{Subject: resend.Reply})
+	if late, _ := r.expired(now.Add(sweepEvery)); len(late) != 1 || late[0] != lost {
+		t.Errorf("got %d timeouts, want only that of the request before the resend", len(late))
+	}
+}
+
+func TestLostRecordReadIsResentSoonAfterAnElection(t *testing.T) {
+	t.Parallel()
+	policy := newLimiters(5 * time.Second).records.policy
+	cut := time.Now()
+	r := &requests{calls: map[uint64]*call{}}
+	elections := map[uint64]time.Duration{1: 9 * time.Second, 2: 17 * time.Second}
+	ids := map[*nats.Msg]uint64{}
+	for id := range elections {
+		m := new(nats.Msg)
+		ids[m] = id
+		r.calls[id] = &call{m: m, policy: policy, since: cut, pause: timeoutMin, deadline: cut.Add(policy.limit)}
+	}
+	for passed := time.Duration(0); len(r.calls) > 0; passed += sweepEvery {
+		late, resent := r.expired(cut.Add(passed))
+		if len(late) > 0 {
+			t.Fatalf("a read timed out after %v", passed)
+		}
+		for _, m := range resent {
+			election := elections[ids[m]]
+			if passed < election {
+				continue
+			}
+			r.take(ids[m], 2)
+			if want := election + 3*time.Second; passed > want {
+				t.Errorf("an election of %v: got the response after %v, want at most %v", election, passed, want)
+			}
 		}
 	}
 }

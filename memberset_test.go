@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
@@ -40,6 +41,19 @@ func TestMemberTable(t *testing.T) {
 		}
 		if m.size() != tt.want || len(m.keys) != tt.want {
 			t.Errorf("%s: got %v and %v, want %d members", name, m.entries, m.keys, tt.want)
+		}
+	}
+}
+
+func TestViewKeepsAMemberWhoseCarriedValueChanges(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[Cause]int{CauseChanged: 1, CauseTraits: 0} {
+		v := &memberView{client: new(Client), members: newMemberTable()}
+		v.members.apply(2, "ann", Entered)
+		const exit = `{"type":"exited","audience":"a","key":"ann","n":2,"position":"1-2-0","at":"2026-01-01T00:00:00Z","cause":%q}`
+		testutil.Must(t, v.apply(&backlog.Message{Seq: 3, Data: fmt.Appendf(nil, exit, cause)}))
+		if got := v.members.size(); got != want {
+			t.Errorf("after an exit with the cause %s: got %d members, want %d", cause, got, want)
 		}
 	}
 }

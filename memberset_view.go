@@ -89,9 +89,12 @@ func (v *memberView) subscribe(ctx context.Context) (err error) {
 
 // apply takes the reader's next message. An unreadable one is a fault, but does not end the reading.
 func (v *memberView) apply(m *backlog.Message) error {
-	if t, err := v.decode(m); err != nil {
+	switch t, err := v.decode(m); {
+	case err != nil:
 		v.fault.CompareAndSwap(nil, new(err))
-	} else {
+	case t.Cause == CauseChanged: // the membership continues between such an exit and its entry
+		v.members.apply(m.Seq, t.Key, Entered)
+	default:
 		v.members.apply(m.Seq, t.Key, t.Type)
 	}
 	return nil

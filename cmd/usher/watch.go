@@ -26,7 +26,7 @@ func newWatch(term *terminal) *cobra.Command {
 audience, user, cause and reasons.
 
 With --members, the current members come first, followed without a gap by all
-changes. With millions of memberships, the first can take a minute or more.
+changes. With millions of memberships, the first can take several minutes.
 Otherwise only new transitions are printed, with the lowest latency.
 
 With operator permissions, rejected messages are noted on standard error: those

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/stored"
@@ -79,7 +80,46 @@ func (m *mixedKilling) prepareStretch() {
 	case m.kills >= m.plan.kills/2:
 		m.purge()
 	}
+	if m.kills%4 == 3 {
+		for range m.builds {
+			m.signInAndKill()
+		}
+	}
 	m.switchTo(m.builds[m.kills%2])
+}
+
+// signInAndKill kills the node as soon as it has merged some guests, so that the other build must read their
+// transfers. Under full load, most users are saved before the kill, or not merged yet.
+func (m *mixedKilling) signInAndKill() {
+	t := m.t
+	c := connect(t, m.url())
+	defer c.Close()
+	var users []string
+	for i := range 12 {
+		user := fmt.Sprintf("returning-%d-%d", len(m.nodes), i)
+		users = append(users, user)
+		device := "device-of-" + user
+		testutil.Must(t, c.Publish(t.Context(), usher.Event{AnonymousID: device, Event: "Order Completed"}))
+		testutil.Must(t, c.Publish(t.Context(), usher.Event{Type: usher.Identify, AnonymousID: device, UserID: user}))
+	}
+	testutil.Eventually(t, func() error {
+		for _, user := range users {
+			member, err := c.IsMember(t.Context(), "buyers", usher.UserKey(user))
+			if err != nil {
+				return err
+			}
+			if !member {
+				return fmt.Errorf("%s lacks the guest's order", user)
+			}
+		}
+		return nil
+	})
+	m.kill()
+	m.start()
+	m.awaitReady()
+	for _, user := range users { // the auditor expects an entry into buying-again
+		testutil.Must(t, c.Publish(t.Context(), usher.Event{UserID: user, Event: "Order Completed"}))
+	}
 }
 
 func (m *mixedKilling) switchTo(build string) {

@@ -19,6 +19,7 @@
 - {audience: got-tier, when: {changed: tier, from: {exists: false}, within: 1d}}
 - {audience: shipped, scope: order, when: {changed: tracking, from: {exists: false}, within: 1d}}
 
-# This one shows whether stored traits survive.
+# These show whether a guest's history and stored traits survive.
+- {audience: buying-again, when: {event: Order Completed, count: 2, within: lifetime}}
 - audience: gold-viewers
   when: {all: [{trait: tier, eq: gold}, {event: Product Viewed, within: 3s}]}

@@ -108,9 +108,10 @@ func sourceCases() []sourceCase {
 func TestFormatsAndCommandsReadATableAlike(t *testing.T) {
 	t.Parallel()
 	in := serveForTest(t)
-	// Each of a user's first three events causes one entry.
+	// Each of a user's first three events causes one entry. simulate warns only of columns that a rule reads.
 	definitions := write(t, "a.yaml", `
 - {entity: team, id: team_id, events: [Paid]}
+- {audience: reads, when: {event: Refunded, where: {mrr: {gte: 1}, vip: true, renews: {within_next: 7d}}}}
 - {audience: one, when: {event: Paid, within: lifetime}}
 - {audience: two, when: {event: Paid, count: {gte: 2}, within: lifetime}}
 - {audience: three, when: {event: Paid, count: {gte: 3}, within: lifetime}}`)

@@ -31,7 +31,7 @@ more transitions per event than --budget. The default budget applies only to
 audiences whose users often enter again within minutes. --from 24h does the same
 on a live installation's log, and allows references to its active audiences.
 
-Warnings leave the exit code 0. With --strict, all but the lenient ones make it 3.
+Warnings leave the exit code 0. With --strict, all but lenient ones make it 3.
 A log of which every line is rejected is an error.`,
 		Example: `  usher validate audiences/
   usher validate audiences/ --log events.jsonl.gz --budget 0.05

@@ -15,7 +15,7 @@ func TestRecordFormats(t *testing.T) {
 		stored string
 		as     any
 	}{
-		{`{"revision":1,"digest":"d","evaluation":21,"legacyEnds":[{"seq":2,"time":3}],"wholeEnds":[{"seq":4,"time":5}]}`, &headRecord{}},
+		{`{"revision":1,"digest":"d","initial":23,"evaluation":23,"legacyEnds":[{"seq":2,"time":3}],"wholeEnds":[{"seq":4,"time":5}]}`, &headRecord{}},
 		{`{"revision":1,"evaluation":7,"digest":"d","audiences":[{"key":"a","version":2,"digest":"e"}],"placeholders":["guest"],"forgetAnonymous":6,"forgetBlank":4,"channels":[{"name":"sms","address":"phone","consent":"texts","region":"US"}],"interim":{"follows":2,"pending":3},"parts":["p"],"then":{"revision":2},"sessions":{"since":60008,"groups":"AB","oldest":8}}`, &manifestRecord{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4}`, &Installation{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4,"checked":true}`, &installationRecord{}},
@@ -30,15 +30,19 @@ func TestRecordFormats(t *testing.T) {
 	}
 }
 
-func TestHeadWithoutLogEndsKeepsItsFormat(t *testing.T) {
+func TestOlderHeadsKeepTheirFormat(t *testing.T) {
 	t.Parallel()
-	const stored = `{"revision":1,"digest":"d","evaluation":7}`
-	var head headRecord
-	if err := json.Unmarshal([]byte(stored), &head); err != nil {
-		t.Fatal(err)
-	}
-	if again, err := json.Marshal(head); string(again) != stored {
-		t.Errorf("got %s, %v, want %s", again, err, stored)
+	for _, stored := range []string{
+		`{"revision":1,"digest":"d","evaluation":7}`,
+		`{"revision":1,"digest":"d","evaluation":21,"legacyEnds":[{"seq":2,"time":3}],"wholeEnds":[{"seq":4,"time":5}]}`,
+	} {
+		var head headRecord
+		if err := json.Unmarshal([]byte(stored), &head); err != nil {
+			t.Fatal(err)
+		}
+		if again, err := json.Marshal(head); string(again) != stored {
+			t.Errorf("got %s, %v, want %s", again, err, stored)
+		}
 	}
 }
 

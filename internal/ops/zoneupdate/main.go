@@ -33,12 +33,12 @@ func run(basePath, wheelPath, updatePath string) error {
 	if err != nil {
 		return err
 	}
-	defer base.Close()
+	defer func() { _ = base.Close() }() // it was only read
 	wheel, err := zip.OpenReader(wheelPath)
 	if err != nil {
 		return err
 	}
-	defer wheel.Close()
+	defer func() { _ = wheel.Close() }() // it was only read
 
 	var out bytes.Buffer
 	update := zip.NewWriter(&out)

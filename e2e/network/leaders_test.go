@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
@@ -24,6 +25,8 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
+
+const stepDown = "$JS.API.STREAM.LEADER.STEPDOWN."
 
 var withoutEdit = flag.Bool("without-edit", false, "cut off the leader of all streams without an edit, for comparison")
 
@@ -79,7 +82,7 @@ func (c *cluster) elect(js jetstream.JetStream, name string, to *host) {
 			return err
 		}
 		request := map[string]any{"placement": map[string]string{"preferred": to.address}}
-		err = replicas.Request(ctx, js.Conn(), "$JS.API.STREAM.LEADER.STEPDOWN."+name, request, nil)
+		err = replicas.Request(ctx, js.Conn(), stepDown+name, request, nil)
 		return errors.Join(errors.New("another host leads it"), err)
 	})
 	if err != nil {
@@ -93,18 +96,27 @@ func TestPagesGetEntriesOfAnElection(t *testing.T) {
 	s.operate("apply", "--yes", "--count=false", s.write("new.yaml", "audience: readers\nwhen: {event: Article Read, within: 1h}\n"))
 	key := regexp.MustCompile(`public_\S+`).FindString(s.operate("keys", "create", "site", "--public"))
 	js := s.jetStreamAsNode()
-	var waiting atomic.Int64
-	for round := range 6 {
-		ids := make([]string, 300)
+	var waiting atomic.Int64 // pages, and the request to step down
+	for round := range 10 {
+		ids := make([]string, 40)
 		for i := range ids {
 			ids[i] = fmt.Sprintf("5c1f9a56-6a71-4a2c-9d59-%06d%06d", round, i)
 			waiting.Add(1)
 			s.openPage(key, ids[i], `"audience":"readers"`, func() { waiting.Add(-1) })
 		}
+		// The burst's first entry makes the leader step down, while others are being stored.
+		first, err := js.Conn().Subscribe("audiences.readers.*", func(*nats.Msg) {
+			if err := replicas.Request(t.Context(), js.Conn(), stepDown+subject.StreamTransitions, struct{}{}, nil); err != nil {
+				t.Logf("the leader has not stepped down: %v", err)
+			}
+			waiting.Add(-1)
+		})
+		testutil.Must(t, err)
+		waiting.Add(1)
+		testutil.Must(t, errors.Join(first.AutoUnsubscribe(1), js.Conn().Flush()))
 		for _, id := range ids {
 			testutil.Must(t, s.producer.PublishAsync(t.Context(), usher.Event{AnonymousID: id, Event: "Article Read"}))
 		}
-		s.elect(js, subject.StreamTransitions, s.hosts[round%len(s.hosts)])
 		s.await("every page has its entry", func(context.Context) error {
 			if n := waiting.Load(); n > 0 {
 				return fmt.Errorf("round %d: %d of %d pages lack it", round, n, len(ids))
@@ -123,7 +135,7 @@ func (s *shop) openPage(key, id, text string, done func()) {
 	testutil.Must(s.t, json.Unmarshal([]byte(body), &visitor))
 	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, roamingGateway+"/v1/me/stream?writeKey="+key+"&token="+visitor.Token, nil)
 	testutil.Must(s.t, err)
-	response, err := http.DefaultClient.Do(r) //nolint:bodyclose // the reader closes it
+	response, err := http.DefaultClient.Do(r)
 	testutil.Must(s.t, err)
 	var reader sync.WaitGroup
 	s.t.Cleanup(reader.Wait)

@@ -278,7 +278,7 @@ test('a node that dies and comes back under an open page', async ({ page }) => {
   await expect(troubles).toHaveCount(1)
   await node.start()
   await expect(page.getByText('all users evaluated')).toBeVisible()
-  await expect(troubles).toHaveCount(0)
+  await expect(troubles).toHaveText([])
   node.run('publish', 'u_3', added)
   await expect(members).toHaveCount(3)
 })

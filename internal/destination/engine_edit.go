@@ -107,7 +107,7 @@ func (s *subscription) dropStrays(ctx context.Context) {
 	for i, d := range held {
 		outcomes[i] = outcome{delivery: d, skip: skipIgnored}
 	}
-	if s.complete(ctx, outcomes); ctx.Err() != nil {
+	if s.completeNow(ctx, outcomes); ctx.Err() != nil {
 		return
 	}
 	s.strays.mu.Lock()

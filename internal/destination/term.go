@@ -281,9 +281,14 @@ func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
 	s.complete(ctx, outcomes)
 }
 
-// complete acknowledges deliveries, and removes them from the term.
+// complete is completeNow after the guard's pass over old files, which may outlast ctx. outcomes must not be empty.
 func (s *subscription) complete(ctx context.Context, outcomes []outcome) {
 	s.beforeAck(outcomes[0].stored)
+	s.completeNow(ctx, outcomes)
+}
+
+// completeNow acknowledges deliveries, and removes them from the term.
+func (s *subscription) completeNow(ctx context.Context, outcomes []outcome) {
 	if s.acknowledge(ctx, outcomes) != nil {
 		return // the term is over, and the next one sends them again
 	}

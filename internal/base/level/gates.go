@@ -19,6 +19,16 @@ func (l Level) CountsFirstTraits() bool { return l >= 23 }
 // HasListColumns reports whether a stored sync may declare the column types that split a list.
 func (l Level) HasListColumns() bool { return l >= 23 }
 
+// HasTiming reports whether an audience may have schedule and enter_during, and a channel send_during.
+func (l Level) HasTiming() bool { return l >= 23 }
+
+// IgnoresLoneTimezone reports whether a user whose only trait is timezone still counts as one without traits.
+func (l Level) IgnoresLoneTimezone() bool { return l >= 23 }
+
+// HasIntakeOptions reports whether a write key may copy time zones, mark background calls and drop Usher's own
+// calls, and whether a new key gets such options by default.
+func (l Level) HasIntakeOptions() bool { return l >= 23 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -32,5 +42,8 @@ func (l Level) Pending() []string {
 	add(l.SendsForms(), "An http destination with a map and a form's Content-Type sends a form instead of JSON.")
 	add(l.CountsFirstTraits(), "A changed condition also counts the first traits in a running sync's new row, and those of an owned entity that has an event.")
 	add(l.HasListColumns(), "A stored sync can split a column into a list.")
+	add(l.HasTiming(), "An audience can have schedule and enter_during, and a channel send_during.")
+	add(l.IgnoresLoneTimezone(), "A changed condition treats a user whose only trait is timezone as one without traits.")
+	add(l.HasIntakeOptions(), "New write keys learn time zones and devices, mark background calls and drop Usher's own calls. Existing keys do not change.")
 	return changes
 }

@@ -44,7 +44,7 @@ func TestClockChanges(t *testing.T) {
 				t.Fatalf("%s: %d was told, which is no full minute", tc.zone, next)
 			}
 			e.At(at + 60_000)
-			if after := l.holds(e, 0); after != l.at(at) && at+60_000 != next {
+			if after := l.holds(e, 0); after != l.hours.Open(l.local(e, at)) && at+60_000 != next {
 				t.Fatalf("%s: the truth changes at %s, told %s", tc.zone, membership.FormatTime(at+60_000), membership.FormatTime(next))
 			}
 		}

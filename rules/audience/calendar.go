@@ -156,8 +156,12 @@ func (l *linter) pastAndFuture(operators []Operator) {
 
 func schemaPeriod() schema { return schemaWord(periodWords()) }
 
+func schemaZoneName() schema {
+	return schema{"type": "string", "pattern": `^[a-zA-Z0-9_+][a-zA-Z0-9_+-]*(/[a-zA-Z0-9_+][a-zA-Z0-9_+-]*)*$`, "maxLength": KeyMax}
+}
+
 func schemaTimeZone() schema {
-	name := schema{"type": "string", "pattern": `^[a-zA-Z0-9_+][a-zA-Z0-9_+-]*(/[a-zA-Z0-9_+][a-zA-Z0-9_+-]*)*$`, "maxLength": KeyMax}
+	name := schemaZoneName()
 	return schemaAnyOf(name, schemaMapping("The zone that a trait names; else applies if it is missing or unknown.", schema{"trait": schemaRef("path"), "else": name}, "trait"))
 }
 

@@ -2,6 +2,7 @@ package audience
 
 import (
 	"archive/zip"
+	"cmp"
 	_ "embed" // for zoneinfo
 	"fmt"
 	"io"
@@ -74,6 +75,16 @@ func (z *Zones) Find(name string) *time.Location {
 	}
 	z.known[file] = zone
 	return zone
+}
+
+// Resolve returns the zone that tz gives to a user. trait is the user's value of tz.Trait, or nil.
+func (z *Zones) Resolve(tz TimeZone, trait any) *time.Location {
+	if name, isText := trait.(string); isText && tz.Trait != "" {
+		if zone := z.Find(name); zone != nil {
+			return zone
+		}
+	}
+	return cmp.Or(z.Find(tz.Name), time.UTC)
 }
 
 // Nearest returns the zone whose name is most like name, "" if none is.

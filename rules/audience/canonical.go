@@ -33,6 +33,12 @@ func (d *Definition) Canonical() []byte {
 	canonicalSet(&out, "linger", d.Linger)
 	canonicalSet(&out, "cooldown", d.Cooldown)
 	canonicalSet(&out, "on_session_end", [...]string{"", "exit"}[d.OnSessionEnd])
+	if d.Schedule != nil {
+		out.set("schedule", d.Schedule.canonical())
+	}
+	if d.EnterDuring != nil {
+		out.set("enter_during", canonicalForm{}.hours(d.EnterDuring))
+	}
 	if d.MaxEntries != nil {
 		out.set("max_entries", d.MaxEntries.canonical())
 	}

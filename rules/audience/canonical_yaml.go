@@ -17,7 +17,8 @@ func keyOrder() []string {
 		"audience", "attribute", "entity", "cap", "consent", "name", "description", "withdrawn", "granted", "resubscribe", "audiences", "scope", "id", "events", "owned", "created_by", "groups", "status", "everyone", "public", "follow", "when", "value",
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last", "of", "trait", "session", "context",
 		"sequence", "as", "absent", "where", "some", "count", "within", "since", "lasts", "held", "for",
-		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "holdout", "goal", "backfill", "tests", "start", "traits", "held_out", "timeline", "at", "expect",
+		"schedule", "enter_during", "hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "holdout", "goal", "backfill", "tests",
+		"start", "end", "traits", "held_out", "timeline", "at", "expect",
 	}
 }
 

@@ -32,11 +32,21 @@ func weekdays() []string { return []string{"mon", "tue", "wed", "thu", "fri", "s
 
 func readTime(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "a time condition", []string{"time"})
-	inner, ok := p.mappingOf(word.value, "time", "hour", "weekday", "tz")
+	c := p.timeOfDay(word.value, "time", p.zone) // the compiler checks that the zone exists
+	if c == nil {
+		return nil
+	}
+	c.Place = m.Place
+	return c
+}
+
+// timeOfDay reads the mapping of hours, weekdays and a zone under key. zoneName reads a tz that is a plain name.
+func (p *parser) timeOfDay(n *parserNode, key string, zoneName func(*parserNode) string) *TimeOfDay {
+	inner, ok := p.mappingOf(n, key, "hour", "weekday", "tz")
 	if !ok {
 		return nil
 	}
-	c := &TimeOfDay{Place: m.Place}
+	c := &TimeOfDay{Place: inner.Place}
 	if hour := inner.get("hour"); hour != nil {
 		c.Hour = p.comparisonOf(hour, operandScope{what: "hour", value: operandHour}).Operators
 	}
@@ -44,13 +54,13 @@ func readTime(p *parser, word parserField, m parserMapping) Condition {
 		c.Weekdays = p.weekdayList(days)
 	}
 	if inner.get("hour") == nil && inner.get("weekday") == nil {
-		p.report(inner.Place, "time has neither hour nor weekday", "give it one, such as hour: {gte: 9, lt: 17}")
+		p.report(inner.Place, key+" has neither hour nor weekday", "give it one, such as hour: {gte: 9, lt: 17}")
 	}
 	if zone := inner.get("tz"); zone != nil && zone.kind == parserMap {
 		z := p.timeZone(zone)
 		c.ZoneTrait, c.Zone, c.ZoneAt = z.Trait, z.Name, zone.Place
 	} else if zone != nil {
-		c.Zone, c.ZoneAt = p.zone(zone), zone.Place
+		c.Zone, c.ZoneAt = zoneName(zone), zone.Place
 	}
 	return c
 }
@@ -117,6 +127,10 @@ func (c *TimeOfDay) Inner() []Condition { return nil }
 func (c *TimeOfDay) Events() []*Match { return nil }
 
 func (c *TimeOfDay) canonical(f canonicalForm) string {
+	return canonicalObject{{"time", f.hours(c)}}.text()
+}
+
+func (f canonicalForm) hours(c *TimeOfDay) string {
 	var inner canonicalObject
 	if len(c.Hour) > 0 {
 		inner.set("hour", f.operators(c.Hour, nil).text())
@@ -132,7 +146,7 @@ func (c *TimeOfDay) canonical(f canonicalForm) string {
 		inner.set("weekday", canonicalArray(canonicalTexts(days)))
 	}
 	f.timeZone(&inner, c.TimeZone())
-	return canonicalObject{{"time", inner.text()}}.text()
+	return inner.text()
 }
 
 func (c *TimeOfDay) lint(l *linter) analysis {
@@ -156,7 +170,9 @@ func (c *TimeOfDay) lint(l *linter) analysis {
 
 const hoursPerDay = 24
 
-func schemaTime(word string) schema {
+func schemaTime(word string) schema { return schemaMapping("", schema{word: schemaHours()}, word) }
+
+func schemaHours() schema {
 	m := schemaMapping("", schema{
 		"hour":    schemaComparison(operandScope{value: operandHour}),
 		"weekday": schemaAnyOf(schemaWord(weekdays()), schema{"type": "array", "items": schemaWord(weekdays()), "minItems": 1}),
@@ -164,5 +180,5 @@ func schemaTime(word string) schema {
 	})
 	m["minProperties"] = 1
 	m["anyOf"] = []any{schema{"required": []string{"hour"}}, schema{"required": []string{"weekday"}}}
-	return schemaMapping("", schema{word: m}, word)
+	return m
 }

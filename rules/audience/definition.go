@@ -22,6 +22,8 @@ type Definition struct {
 	Follow       bool // see [Definition.Followed]
 	Everyone     bool
 	Status       Status
+	Schedule     *Schedule
+	EnterDuring  *TimeOfDay // the hours outside which an entry waits
 	HoldFor      Millis
 	Linger       Millis
 	Cooldown     Millis

@@ -10,8 +10,8 @@ import (
 // definitionKeys are the keys of a document.
 func definitionKeys() []string {
 	return []string{
-		"audience", "name", "description", "scope", "when", "follow", "everyone", "status", "hold_for", "linger",
-		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "holdout", "goal", "tests",
+		"audience", "name", "description", "scope", "when", "follow", "everyone", "status", "schedule", "enter_during",
+		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "holdout", "goal", "tests",
 	}
 }
 
@@ -60,6 +60,7 @@ func (p *parser) audienceDefinition(d *Definition, m parserMapping) {
 	for _, f := range m.fields {
 		p.definitionField(d, f)
 	}
+	p.checkAnnouncement(d)
 }
 
 // definitionField reads one entry of a document into d.
@@ -81,6 +82,10 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 		d.Everyone = p.boolean(v, "everyone")
 	case "status":
 		d.Status = Status(p.choice(v, "status", "active", "paused", "shadow"))
+	case "schedule":
+		d.Schedule = p.schedule(v)
+	case "enter_during":
+		d.EnterDuring = p.openingHours(v, "enter_during")
 	case "hold_for":
 		d.HoldFor, _ = p.span(v, "hold_for")
 	case "linger":
@@ -136,7 +141,10 @@ func parserExample(what string) string {
 		"max_entries": "max_entries: {count: 1, per: day}", "backfill": "backfill: {replay: 24h}", "where": "where: {plan: pro, price: {gte: 10}}",
 		"a cap":   "{cap: marketing, audiences: [checkout, cart], max_entries: {count: 2, within: 7d}}",
 		"holdout": "holdout: {percent: 10}", "goal": "goal: {event: Order Completed, within: 7d}",
-		"a test": "{timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}",
+		"a test":       "{timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}",
+		"schedule":     "schedule: {start: 2027-11-26, end: 2027-11-30, tz: Europe/Paris}",
+		"enter_during": "enter_during: {hour: {gte: 9, lt: 21}, tz: {trait: timezone, else: UTC}}",
+		"send_during":  "send_during: {hour: {gte: 9, lt: 21}, tz: {trait: timezone, else: UTC}}",
 	}[what]
 	if example == "" {
 		return ""

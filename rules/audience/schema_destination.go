@@ -68,6 +68,7 @@ func schemaChannel() schema {
 	fields["consent"] = schema{"type": "string", "description": "A declared consent, or none for service messages."}
 	fields["exclude"] = schemaRef("key")
 	fields["limit"] = object(schema{"count": schema{"type": "integer", "minimum": 1, "maximum": CapCountMax}, "within": schemaRef("duration")}, "count", "within")
+	fields["send_during"] = schemaDescribed(schemaRef("hours"), "The recipient's hours and weekdays outside which a message waits.")
 	fields["test_addresses"] = schema{"type": "array", "items": schemaRef("text"), "description": "The only addresses that tests reach."}
 	return object(fields, "channel", "address", "consent")
 }

@@ -125,12 +125,12 @@ func schemaParts(t *testing.T) map[string]any {
 }
 
 // schemaKeywords returns the keys that a part of the schema allows at any depth. It does not follow references to
-// test blocks.
+// test blocks, or to hours, whose keys are those of a time condition.
 func schemaKeywords(t *testing.T, root string) []string {
 	t.Helper()
 	parts := schemaParts(t)
 	keywords := map[string]bool{}
-	visited := map[string]bool{"test": true}
+	visited := map[string]bool{"test": true, "hours": true}
 	var visit func(key string, member any)
 	visit = func(key string, member any) {
 		switch key {

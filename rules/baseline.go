@@ -213,6 +213,9 @@ func (w *gapWalk) decision(d decisionIndex, delay audience.Millis) {
 		delay = min(delay+memory, Everything)
 		w.add("the lifecycle of "+dec.name, gapEntries, delay, baselineStart)
 	}
+	if dec.during != nil {
+		w.traits("the hours of "+dec.name, zoneTraits(dec.during), delay)
+	}
 	for _, c := range dec.leaves {
 		w.condition(c, delay)
 	}
@@ -230,6 +233,9 @@ func (w *gapWalk) memory(dec *decision) (span audience.Millis) {
 	}
 	for _, c := range dec.caps {
 		span = max(span, w.memory(&w.set.decisions[c]))
+	}
+	if dec.during != nil { // a member at night has entered before it, and a change of the clocks can lengthen it
+		span += audience.Millis(dec.during.hours.LongestClosed().Milliseconds()) + zoneShiftMax
 	}
 	return span
 }
@@ -262,13 +268,17 @@ func (w *gapWalk) condition(i condIndex, delay audience.Millis) {
 			lookback = Everything
 		}
 	}
-	for _, t := range traits {
-		w.add(c.label, gapTrait, delay, func(b *Baseline) int64 { return max(b.replaced[t.name], b.replaced[t.path], b.movedAt) })
-	}
+	w.traits(c.label, traits, delay)
 	if lookback > 0 {
 		w.add(c.label, gapWindow, delay+lookback, func(b *Baseline) int64 { return b.Heard })
 	} else if c.scoped || c.readsSession {
 		w.add(c.label, gapSession, delay, func(b *Baseline) int64 { return b.sessionEnd })
+	}
+}
+
+func (w *gapWalk) traits(label string, traits []*traitLeaf, delay audience.Millis) {
+	for _, t := range traits {
+		w.add(label, gapTrait, delay, func(b *Baseline) int64 { return max(b.replaced[t.name], b.replaced[t.path], b.movedAt) })
 	}
 }
 

@@ -125,7 +125,6 @@ func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.
 	for _, d := range defs {
 		c.scope = c.rs.scopeNamed(d.Scope)
 		trees[d.Audience] = c.tree(d.When)
-		c.checkTimingLevel(d.Definition)
 		if d.Measured() {
 			c.draftMeasurement(d.Definition)
 		}

@@ -50,11 +50,13 @@ func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
 	at := c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
 	c.follow(&c.rs.decisions[at])
+	c.compileTiming(at)
 }
 
 // decision compiles a decision's tree, and gives it the next index.
 func (c *compiler) decision(d decision, t *tree) decisionIndex {
 	d.root = c.node(t, &d)
+	d.end = membership.Never
 	at := decisionIndex(len(c.rs.decisions))
 	c.rs.decisions = append(c.rs.decisions, d)
 	c.rs.decisionByName[d.name] = at

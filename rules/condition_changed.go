@@ -185,10 +185,19 @@ func (e *Evaluator) isNews(u *appliedUpdate, path *traitLeaf) bool {
 		return false
 	}
 	if old := path.value(u.before); old.kind == missingValue {
-		return len(u.before) > 0 || e.isNewFirstTrait(u, path)
+		return e.hasProfile(u.before) || e.isNewFirstTrait(u, path)
 	}
 	takesOver := u.by.authority() == serverAuthority && !u.before.ownedAbove(path.path, guestAuthority)
 	return !takesOver
+}
+
+// hasProfile reports whether a key's first traits have arrived. A lone timezone does not show that: a gateway copies
+// it from the context of calls that have no traits.
+func (e *Evaluator) hasProfile(traits Traits) bool {
+	if len(traits) == 1 && traits[0].name == timezoneTrait {
+		return !e.set.level.IgnoresLoneTimezone()
+	}
+	return len(traits) > 0
 }
 
 // isNewFirstTrait reports whether one of a key's first traits is known to be new. Others may have had their values for

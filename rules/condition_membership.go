@@ -43,6 +43,9 @@ func (l *membershipLeaf) affectedBy(k *lingerCheck, _ condIndex, _ int64, _ pola
 
 func (l *membershipLeaf) outlook(e *Evaluator, _ condIndex, wanted bool) outlook {
 	o, rec := e.outlookOf(l.decision, wanted), e.record(l.decision)
+	if !rec.member && e.now < e.set.decisions[l.decision].start {
+		return outlookFalse // otherwise a distant start would keep the reader's other entries silent until then
+	}
 	if o == outlookUnknown || (o == outlookTrue) != rec.member {
 		return outlookUnknown
 	}

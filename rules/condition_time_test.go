@@ -68,3 +68,27 @@ func TestBucketShares(t *testing.T) {
 		t.Errorf("bucket: got %d, want %d", got, want)
 	}
 }
+
+// Package audience applies the operators of hour itself, because its parser refuses hours that never match.
+func TestHoursAgreeWithOtherComparisons(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"9", "[0, 23]", "{neq: 0}", "{not_in: [3, 4]}", "{gt: 9, lte: 21}", "{gte: 9, lt: 24}", "{between: [9, 17]}"} {
+		written, err := audience.ParseHours("send_during", []byte("weekday: sun\nhour: "+text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, err := audience.ParseHours("send_during", written.HoursJSON())
+		if err != nil {
+			t.Fatal(err)
+		}
+		compare, err := prepareComparison(&audience.Comparison{Operators: written.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for hour, got := range stored.Hours()[time.Sunday] {
+			if v := valueOf(hour); got != compare.holds(&v, 0) {
+				t.Errorf("%s at %d:00: got %t, want %t", text, hour, got, !got)
+			}
+		}
+	}
+}

@@ -100,7 +100,7 @@ type traitIndex struct {
 type traitPath struct {
 	reader *traitLeaf // any of them, to look up the value
 	valuePath
-	capped  []decisionIndex // audiences whose max_entries or cap takes its zone from the path
+	capped  []decisionIndex // audiences whose max_entries, cap or enter_during takes its zone from the path
 	changes []condIndex     // changed conditions: see [Evaluator.recordChanges]
 }
 

@@ -136,7 +136,7 @@ func (e *Evaluator) interrupts(d decisionIndex) bool {
 	return true
 }
 
-// expects reports whether the current input is a change of level that leaves the cause of an audience's wait alone.
+// expects reports whether the current input leaves the cause of an audience's wait alone: see [Change.Expected].
 func (w *waitTracker) expects(d decisionIndex) bool { return slices.Contains(w.expected, d) }
 
 func (w *waitTracker) setExpected(d decisionIndex, expected bool) {

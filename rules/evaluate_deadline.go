@@ -46,7 +46,7 @@ func (e *Evaluator) sessionEnd() int64 {
 // markEnded queues the user's audiences that have on_session_end: exit.
 func (e *Evaluator) markEnded() {
 	for i := range e.state.members {
-		if rec := &e.state.members[i]; rec.member && e.set.decisions[rec.decision].exitsWithSession() {
+		if rec := &e.state.members[i]; (rec.member || rec.bySchedule) && e.set.decisions[rec.decision].exitsWithSession() {
 			e.mark(rec.decision)
 		}
 	}

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -29,6 +30,10 @@ type decision struct {
 	day   *zoneRule            // of a limit per day
 	caps  []decisionIndex      // those that list the audience
 
+	start, end int64 // see [audience.Schedule.Bounds]
+	announces  bool
+	during     *clockLeaf // of enter_during; nil without it
+
 	measurement *measurement // nil without a holdout and a goal
 
 	follows   membership.AudienceKey // see [audience.Definition.Followed]
@@ -41,6 +46,11 @@ func (d *decision) paused() bool {
 
 func (d *decision) exitsWithSession() bool {
 	return d.audience.Definition != nil && d.audience.OnSessionEnd == audience.ExitOnSessionEnd
+}
+
+// lacksSession reports whether on_session_end allows no entry now.
+func (e *Evaluator) lacksSession(dec *decision) bool {
+	return dec.exitsWithSession() && e.openSession() == nil
 }
 
 // waitsForSession reports whether the next session may let a blocked entry
@@ -59,9 +69,10 @@ type Change struct {
 	HeldOut bool
 	// RawChanged says that the result of when changed, and not only a lifecycle rule.
 	RawChanged bool
-	// WaitCause is the cause of the wait that an entry ends.
+	// WaitCause is the cause of the wait that an entry ends. An exit that a schedule causes has RuleChangeWait.
 	WaitCause WaitCause
-	// Expected says that a change of level has only brought the entry forward, and is not its cause.
+	// Expected says that the input is not the entry's cause: a change of level has only brought it forward, or it is
+	// an announcement's.
 	Expected bool
 	decision decisionIndex
 	gone     bool // the audience was deleted
@@ -117,6 +128,8 @@ func (e *Evaluator) decideHeld(d decisionIndex) {
 	if rec.raw && !rec.member {
 		rec.wake = min(rec.wake, complete)
 	}
+	e.markScheduled(dec, was, &rec)
+	e.passScheduled(dec, was, &rec)
 	e.storeRecord(rec)
 	if rec.member != was.member || rec.member != e.published(d, was).member {
 		e.markAll(dec.targets)
@@ -147,9 +160,14 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	rec := was
 	rec.raw, rec.wake = e.evaluateWhen(dec)
 	e.updateWaitCause(dec, was, &rec)
+	e.markScheduled(dec, was, &rec)
+	if e.awaitsAnnouncement(rec) {
+		e.waits.setExpected(d, true)
+	}
 
 	life := e.lifecycle(d, rec.raw != was.raw)
 	e.applyLifecycle(dec, was, &rec, &life)
+	e.passScheduled(dec, was, &rec)
 	exits := was.member && !rec.member
 	if exits && published.member { // only an exit that is emitted starts a cooldown
 		life.exited, life.exitAt = true, e.now
@@ -178,6 +196,10 @@ func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *mem
 	if turnedTrue && e.waits.direct {
 		rec.waitCause, rec.interrupted = OwnWait, false
 	}
+	if dec.announces { // it inherits no silence, and its limit prevents a repetition
+		rec.interrupted = false
+		return
+	}
 	if turnedTrue && dec.follows != "" {
 		e.followEntry(dec, rec)
 	}
@@ -191,7 +213,8 @@ func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *mem
 
 // applyLifecycle derives the membership and its holdout group from the result of when.
 func (e *Evaluator) applyLifecycle(dec *decision, was membershipState, rec *membershipState, life *lifecycleRecord) {
-	newEntry := e.isNewEntry(*rec)
+	silenced := rec.bySchedule && !dec.announces
+	newEntry := e.isNewEntry(*rec) && !silenced
 	// A merged id's membership goes on without a new admission. Its grant lasts for one decision.
 	granted := rec.grant && (rec.raw || e.awaitsLinger(rec.decision))
 	rec.grant = false
@@ -230,32 +253,44 @@ func (e *Evaluator) stay(dec *decision, rec membershipState, life lifecycleRecor
 	if dec.paused() || e.sessionEnded && dec.exitsWithSession() {
 		return false, membership.Never
 	}
+	if rec.raw && e.now < dec.start { // an edit has postponed the start
+		return false, dec.start
+	}
+	if !dec.runsAt(e.now) {
+		return false, membership.Never
+	}
 	if rec.raw {
-		return true, membership.Never
+		return true, dec.end
 	}
 	if end := later(life.flippedAt, dec.audience.Linger); e.now < end {
-		return true, end
+		return true, min(end, dec.end)
 	}
 	return false, membership.Never
 }
 
-// admit decides whether a user for whom when is true enters. If not, due is when the last blocking rule ends.
+// admit decides whether a user for whom when is true enters. If not, due is when the last blocking rule ends. In
+// either case it is no later than the end of the schedule.
 func (e *Evaluator) admit(dec *decision, rec *membershipState, life *lifecycleRecord, newEntry bool) (member bool, due int64) {
-	a := dec.audience.Definition
-	due = later(life.flippedAt, a.HoldFor)
-	if life.exited {
-		due = max(due, later(life.exitAt, a.Cooldown))
+	if e.now >= dec.end || e.lacksSession(dec) {
+		return false, membership.Never
 	}
-	if a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
-		return false, membership.Never // until the next session begins
-	}
-	if due = max(due, e.limitEnd(dec, life.entries)); due > e.now {
-		return false, due
+	if due = e.nextOpening(dec, e.earliestEntry(dec, life)); due > e.now {
+		return false, min(due, dec.end)
 	}
 	if member, due = e.takeSlots(dec, rec, newEntry); member && dec.countsEntry(newEntry) {
 		life.addEntry(dec.limit, e.now)
 	}
-	return member, due
+	return member, min(due, dec.end)
+}
+
+// earliestEntry returns the first instant from now on that the start, hold_for, cooldown and max_entries allow.
+func (e *Evaluator) earliestEntry(dec *decision, life *lifecycleRecord) int64 {
+	a := dec.audience.Definition
+	at := max(e.now, dec.start, later(life.flippedAt, a.HoldFor), e.limitEnd(dec, life.entries))
+	if life.exited {
+		at = max(at, later(life.exitAt, a.Cooldown))
+	}
+	return at
 }
 
 // lifecycle returns a decision's lifecycle record. turned says that the result of when has just changed.
@@ -310,6 +345,9 @@ func (e *Evaluator) emitChange(d decisionIndex, was, rec membershipState) {
 		}
 	}
 	c := Change{Audience: dec.audience, RawChanged: rec.raw != was.raw, decision: d}
+	if slices.Contains(e.waits.scheduled, d) {
+		c.WaitCause = RuleChangeWait
+	}
 	moves := before != shadow || was.heldOut != rec.heldOut
 	if was.member && (!rec.member || moves) {
 		c.Kind, c.Shadow, c.HeldOut = membership.Exited, before, was.heldOut
@@ -318,7 +356,7 @@ func (e *Evaluator) emitChange(d decisionIndex, was, rec membershipState) {
 	if rec.member && (!was.member || moves) {
 		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.heldOut
 		if !was.member && !was.grant {
-			c.WaitCause = e.waits.entryCause(rec)
+			c.WaitCause = cmp.Or(e.waits.entryCause(rec), c.WaitCause)
 			c.Expected = e.waits.expects(d)
 		}
 		e.append(dec.maxKey, c)
@@ -339,6 +377,20 @@ func (e *Evaluator) isMember(d decisionIndex) bool {
 
 // membershipChanges returns a lower bound of the next instant at which time alone changes a decision.
 func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
+	dec, next := &e.set.decisions[d], e.lifecycleChanges(d)
+	switch {
+	case dec.start == 0 && dec.end == membership.Never:
+		return next
+	case e.record(d).member:
+		return min(next, max(dec.end, e.now)) // a deferred exit is overdue
+	case next >= dec.end:
+		return membership.Never
+	}
+	return max(next, dec.start)
+}
+
+// lifecycleChanges is membershipChanges without the bounds of a schedule.
+func (e *Evaluator) lifecycleChanges(d decisionIndex) int64 {
 	dec := &e.set.decisions[d]
 	if dec.paused() {
 		return membership.Never

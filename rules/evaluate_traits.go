@@ -37,7 +37,9 @@ func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partit
 	}
 	applied := appliedUpdate{TraitUpdate: u, before: before, evicted: evicted, by: by, at: at}
 	for name, sent := range u.Traits { // marks only; their order does not matter
-		e.noteIgnored(name, sent, by.public)
+		if !e.isCopiedZone(u, name) {
+			e.noteIgnored(name, sent, by.public)
+		}
 		e.set.traits.changed(e, name, before, e.state.Traits)
 		e.recordChanges(name, &applied)
 	}
@@ -46,6 +48,18 @@ func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partit
 		e.recordChanges(name, &applied)
 	}
 	return nil
+}
+
+// timezoneTrait is the trait into which a gateway can copy a call's context.timezone.
+const timezoneTrait = "timezone"
+
+// isCopiedZone reports whether a trait of an update may be that copy, which its sender has not asked to store.
+func (e *Evaluator) isCopiedZone(u *TraitUpdate, name string) bool {
+	if name != timezoneTrait || !e.set.level.IgnoresLoneTimezone() {
+		return false
+	}
+	zone := textAt(memberAt(u.context, "timezone"))
+	return zone != "" && u.Traits[name] == any(zone)
 }
 
 // mergeTraits applies [Traits.mergeInto] to the current state.

@@ -8,7 +8,7 @@ import (
 )
 
 // WaitCause is the input that began the wait for an entry that hold_for, held, cooldown, max_entries, a cap, a
-// time condition or another audience's lifecycle delays. Snapshots store its values.
+// schedule, enter_during, a time condition or another audience's lifecycle delays. Snapshots store its values.
 type WaitCause uint8
 
 // The causes of a wait.
@@ -55,6 +55,8 @@ type waitTracker struct {
 
 	expected []decisionIndex // see [Evaluator.noteExpected]
 	near     bool            // during [Evaluator.nearOutlook]
+
+	scheduled []decisionIndex // those that a schedule has changed in this evaluation
 
 	outlooks map[outlookKey]outlook
 	visited  map[decisionIndex]bool
@@ -149,7 +151,7 @@ func (e *Evaluator) trackWaits() {
 		known := len(w.before)
 		w.before = e.appendWaiting(w.before)
 		for _, now := range w.before[known:] {
-			if w.expects(now.decision) {
+			if w.expects(now.decision) || e.awaitsAnnouncement(e.record(now.decision)) {
 				continue
 			}
 			if i, ok := slices.BinarySearchFunc(w.before[:known], now, compareWaiting); !ok || w.before[i].outlook < now.outlook {
@@ -161,6 +163,7 @@ func (e *Evaluator) trackWaits() {
 	e.endInterruptions()
 	w.cause, w.direct = OwnWait, false
 	w.expected = w.expected[:0]
+	w.scheduled = w.scheduled[:0]
 }
 
 // endClockWaits drops the cause of each audience just entered that depends on a time condition.
@@ -255,7 +258,8 @@ func (e *Evaluator) outlookOf(d decisionIndex, wanted bool) outlook {
 	return o
 }
 
-// barred reports whether a non-member has used all entries of a lifetime, or must start a session first.
+// barred reports whether a non-member has used all entries of a lifetime, must start a session first, or is too late
+// for the schedule. An announcement also bars everybody until its start, so that no edit or import claims their wait.
 func (e *Evaluator) barred(d decisionIndex) bool {
 	dec := &e.set.decisions[d]
 	a := dec.audience.Definition
@@ -265,7 +269,7 @@ func (e *Evaluator) barred(d decisionIndex) bool {
 	if m := a.MaxEntries; m != nil && m.Per == audience.PerLifetime && len(e.lifecycle(d, false).entries) >= m.Count {
 		return true
 	}
-	return dec.exitsWithSession() && e.openSession() == nil
+	return e.lacksSession(dec) || e.now >= dec.end || (dec.announces && e.now < dec.start)
 }
 
 func (n *node) outlook(e *Evaluator, wanted bool) outlook {

@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -19,18 +20,24 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) [
 	if dec.paused() {
 		return append(out, membership.Gate{Rule: "status", Text: "paused: it has no members"})
 	}
+	if !rec.member && e.now >= dec.end {
+		return append(out, membership.Gate{Rule: "schedule", Text: "it ended on " + e.scheduleDate(dec, dec.end) + ": it has no members"})
+	}
 	if held := e.holdoutGates(dec); held != nil {
 		return held
 	}
 	life := e.lifecycle(d, false)
 	if rec.member {
 		if !rec.raw {
-			end := later(life.flippedAt, a.Linger)
+			end := min(later(life.flippedAt, a.Linger), dec.end)
 			out = append(out, membership.Gate{Rule: "linger", Text: fmt.Sprintf("stays a member for %s after the condition turned false", a.Linger), Until: explainedAt(end)})
 		}
 		return e.appendLimitGates(out, d, false)
 	}
-	if rec.raw && a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
+	if e.now < dec.start {
+		out = append(out, membership.Gate{Rule: "schedule", Text: "no entry before the start on " + e.scheduleDate(dec, dec.start), Until: explainedAt(dec.start)})
+	}
+	if rec.raw && e.lacksSession(dec) {
 		out = append(out, membership.Gate{Rule: "on_session_end", Text: "no entry while no session is open"})
 	}
 	if end := later(life.flippedAt, a.HoldFor); rec.raw && end > e.now {
@@ -39,7 +46,37 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) [
 	if end := later(life.exitAt, a.Cooldown); life.exited && end > e.now {
 		out = append(out, membership.Gate{Rule: "cooldown", Text: fmt.Sprintf("no entry for %s after the last exit", a.Cooldown), Until: explainedAt(end)})
 	}
-	return e.appendLimitGates(out, d, true)
+	out = e.appendLimitGates(out, d, true)
+	if rec.raw {
+		out = e.appendTimingGates(out, dec, e.earliestEntry(dec, &life))
+	}
+	return out
+}
+
+const gateDateLayout = "2 Jan 2006 at 15:04"
+
+// scheduleDate formats an instant in the zone of an audience's schedule.
+func (e *Evaluator) scheduleDate(dec *decision, at int64) string {
+	zone := e.zones.Resolve(audience.TimeZone{Name: dec.audience.Schedule.Zone}, nil)
+	return time.UnixMilli(at).In(zone).Format(gateDateLayout) + " " + zone.String()
+}
+
+// appendTimingGates appends the gates of an entry that would otherwise be due at an instant: the hours are closed
+// then, or the schedule ends first.
+func (e *Evaluator) appendTimingGates(gates []membership.Gate, dec *decision, due int64) []membership.Gate {
+	opening := e.nextOpening(dec, due)
+	if opening > due {
+		local := dec.during.local(e, opening)
+		text := fmt.Sprintf("no entry outside its hours, which open on %s %s", local.Format(gateDateLayout), local.Location())
+		if unknown := e.unknownZone(dec.during); unknown != "" {
+			text += " (" + unknown + ")"
+		}
+		gates = append(gates, membership.Gate{Rule: "enter_during", Text: text, Until: explainedAt(opening)})
+	}
+	if dec.end <= opening && opening != membership.Never {
+		gates = append(gates, membership.Gate{Rule: "schedule", Text: "it ends on " + e.scheduleDate(dec, dec.end) + ", before the entry is due"})
+	}
+	return gates
 }
 
 // appendLimitGates appends the gates of an audience's max_entries and caps: those that are reached, if they

@@ -20,17 +20,19 @@ func (e *Evaluator) joinLifecycles(history *State) {
 			if theirs.raw && (!own.raw || theirs.since < own.since) {
 				own.raw, own.since = true, theirs.since
 			}
+			own.joinScheduled(&theirs)
 			continue
 		}
 		turned := membership.Never
 		if j, ok := searchLifecycle(history.lifecycles, theirs.decision); ok {
 			turned = history.lifecycles[j].flippedAt
 		}
-		ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
+		ended := e.lacksSession(&e.set.decisions[own.decision])
 		if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended && e.moveEntry(&theirs, limits) {
 			own.grant, own.since = true, theirs.since
 		}
 		e.joinMembership(own, &theirs, turned)
+		own.joinScheduled(&theirs)
 	}
 	for i := range limits.lifecycles {
 		e.joinLimits(&limits.lifecycles[i])
@@ -39,7 +41,7 @@ func (e *Evaluator) joinLifecycles(history *State) {
 
 // moveEntry reports whether the key's own cooldown, max_entries and caps allow another id's membership. It takes the
 // entry that began it out of that id's limits, and counts it for the key if they do. Otherwise the key's own entry
-// will count. An entry that used no slot of a cap needs none.
+// will count, unless it would repeat an announcement. An entry that used no slot of a cap needs none.
 func (e *Evaluator) moveEntry(theirs *membershipState, limits *State) bool {
 	dec, life := &e.set.decisions[theirs.decision], e.lifecycle(theirs.decision, false)
 	allowed := !life.exited || later(life.exitAt, dec.audience.Cooldown) <= e.now
@@ -59,7 +61,7 @@ func (e *Evaluator) moveEntry(theirs *membershipState, limits *State) bool {
 		}
 	}
 	for _, of := range counted {
-		if allowed {
+		if allowed || dec.announces {
 			e.joinLimits(&lifecycleRecord{decision: of, entries: []int64{theirs.since}})
 		}
 	}

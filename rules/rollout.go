@@ -8,13 +8,13 @@ import (
 )
 
 // Rollouts returns the audiences whose members follow from their keys alone: they are active, their rule has only
-// buckets, and no wait, limit, session or holdout decides an entry. definitions is a whole revision.
+// buckets, and no schedule, wait, limit, session or holdout decides an entry. definitions is a whole revision.
 func Rollouts(definitions []*audience.Definition) (rollouts []*audience.Definition) {
 	for _, d := range definitions {
 		if d.When == nil || d.Status != audience.Active || !onlyBuckets(d.When) {
 			continue
 		}
-		waits := d.HoldFor > 0 || d.Cooldown > 0
+		waits := d.HoldFor > 0 || d.Cooldown > 0 || d.Schedule != nil || d.EnterDuring != nil
 		capped := slices.ContainsFunc(definitions, func(other *audience.Definition) bool { return other.Cap.Index(d.Audience) >= 0 })
 		limited := capped || d.MaxEntries != nil
 		if !waits && !limited && d.OnSessionEnd == audience.KeepOnSessionEnd && d.Holdout == nil {

@@ -81,6 +81,8 @@ type membershipState struct {
 	awaitsSlot bool
 	// interrupted is set while time alone may restore a membership that an edit has ended.
 	interrupted bool
+	// bySchedule is set while the key awaits an entry or exit that a schedule has caused: see evaluate_schedule.go.
+	bySchedule bool
 	// waitCause is the cause of the wait for an audience's next entry.
 	waitCause WaitCause
 	since     int64 // when member last changed; for a held condition, when raw did

@@ -58,6 +58,7 @@ const (
 	waitCauseUnit   // the next two bits hold the WaitCause
 	awaitsSlotFlag  = 4 * waitCauseUnit
 	interruptedFlag = 2 * awaitsSlotFlag
+	byScheduleFlag  = 2 * interruptedFlag // only from level 23, which a schedule needs
 )
 
 func (r membershipState) flags() (flags uint64) {
@@ -69,6 +70,9 @@ func (r membershipState) flags() (flags uint64) {
 	}
 	if r.awaitsSlot {
 		flags |= awaitsSlotFlag
+	}
+	if r.bySchedule {
+		flags |= byScheduleFlag
 	}
 	if r.interrupted {
 		flags |= interruptedFlag
@@ -561,8 +565,9 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := membershipState{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			flags := r.Count(2*interruptedFlag - 1)
+			flags := r.Count(2*byScheduleFlag - 1)
 			rec.interrupted = flags&interruptedFlag != 0
+			rec.bySchedule = flags&byScheduleFlag != 0
 			rec.grant, rec.heldOut = flags&grantFlag != 0, flags&heldOutFlag != 0
 			rec.waitCause, rec.awaitsSlot = WaitCause(flags%awaitsSlotFlag/waitCauseUnit), flags&awaitsSlotFlag != 0
 		} else if fields != 5 {

@@ -41,7 +41,7 @@ func (s *State) dependsOnSessionEnd(rs *RuleSet) bool {
 	}
 	for i := range s.members {
 		rec := &s.members[i]
-		exits := rec.member && rs.decisions[rec.decision].exitsWithSession()
+		exits := (rec.member || rec.bySchedule) && rs.decisions[rec.decision].exitsWithSession()
 		waits := rec.interrupted || rec.waitCause != OwnWait // it may end with the session: see Evaluator.barred
 		if exits || waits {
 			return true

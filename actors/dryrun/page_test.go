@@ -94,6 +94,21 @@ func TestSituations(t *testing.T) {
 	}
 }
 
+func TestSalesAndQuietHours(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/timing.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defs, err := rules.Parse("timing.yaml", text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if runBlocks(t, defs) == 0 {
+		t.Error("the file has no tests")
+	}
+}
+
 // runBlocks runs the definitions' test blocks, and returns their number.
 func runBlocks(t *testing.T, defs []*audience.Definition) (tests int) {
 	t.Helper()

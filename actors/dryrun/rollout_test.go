@@ -46,6 +46,8 @@ func TestOnlyTheKeyDecidesARollout(t *testing.T) {
 - {audience: paused, when: HALF, status: paused}
 - {audience: shadow, when: HALF, status: shadow}
 - {audience: waits, when: HALF, hold_for: 1h}
+- {audience: dated, when: HALF, schedule: {end: 2027-11-30}}
+- {audience: by-day, when: HALF, enter_during: {hour: {gte: 9}}}
 - {audience: cools, when: HALF, cooldown: 1h}
 - {audience: limited, when: HALF, max_entries: {count: 1, within: 1d}}
 - {audience: capped, when: HALF}

@@ -104,7 +104,7 @@ func (st *step) describe(t *membership.Transition, e *evaluation, c *rules.Chang
 		ExpiresAt:   st.ev.ExpiresAt(c),
 		Because:     st.because(c),
 	}
-	fromHistory := e.imported || t.Cause == membership.CauseImport || c.WaitCause == rules.OldEventWait
+	fromHistory := (e.imported && !c.Expected) || t.Cause == membership.CauseImport || c.WaitCause == rules.OldEventWait
 	t.Imported = c.Kind == membership.Entered && fromHistory
 	if !c.HeldOut {
 		st.ev.Carry(t, c)
@@ -121,8 +121,9 @@ func (st *step) describe(t *membership.Transition, e *evaluation, c *rules.Chang
 // causeOf returns the cause of a change. A delayed entry keeps that of the operator's action
 // which began its wait.
 func (e *evaluation) causeOf(c *rules.Change) membership.Cause {
+	byOperator := e.cause == membership.CauseRuleChanged || e.cause == membership.CauseImport
 	switch {
-	case e.cause == membership.CauseRuleChanged && !c.Expected, e.cause == membership.CauseImport:
+	case byOperator && !c.Expected:
 		return e.cause
 	case c.WaitCause == rules.RuleChangeWait:
 		return membership.CauseRuleChanged

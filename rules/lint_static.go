@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Judge lints definitions. It is [audience.Judge] with this package's semantics for comparisons and CEL.
@@ -20,6 +21,11 @@ func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnosti
 
 // CanRecur is [audience.Changed.CanRecur] with this package's semantics.
 func CanRecur(c *audience.Changed) bool { return c.CanRecur(&lintSemantics{}) }
+
+// Lifespan is [audience.Lifespan] with this package's semantics.
+func Lifespan(c audience.Condition, all map[membership.AudienceKey]*audience.Definition, idle audience.Millis) audience.Millis {
+	return audience.Lifespan(c, all, idle, &lintSemantics{})
+}
 
 // lintSemantics evaluates comparisons and CEL expressions for the linter.
 type lintSemantics struct{ cel celLinter }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // unbounded is the lifespan of a condition that time alone need not end.
@@ -24,6 +26,13 @@ func outlasts(key string, wait, span Millis) string {
 }
 
 const outlastsRemedy = "set within, or a sequence's lasts, to more than the wait; without within, a condition ends with the session"
+
+// Lifespan returns how long a condition can stay true without further events, at most. It exceeds [DurationMax] if
+// no window limits that. all has the definitions to which the condition may refer.
+func Lifespan(c Condition, all map[membership.AudienceKey]*Definition, idle Millis, meaning Meaning) Millis {
+	l := linter{idle: idle, meaning: meaning, byKey: all, known: make(map[membership.AudienceKey]analysis)}
+	return l.lifespan(c, 0)
+}
 
 // lifespan returns how long a condition can stay true without further events, at most. It follows one reference.
 func (l *linter) lifespan(c Condition, depth int) Millis {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -320,6 +321,8 @@ type figures struct {
 	Change *node.ChangeProgress `json:"change,omitempty"`
 	// CompleteRevision is as in [node.ClusterStatus].
 	CompleteRevision uint64 `json:"completeRevision,omitempty"`
+	// LacksTiming is set while the installation's level refuses dates and hours.
+	LacksTiming bool `json:"lacksTiming,omitempty"`
 }
 
 // peopleWindow is the period that a node's count of active users covers.
@@ -331,6 +334,7 @@ func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figur
 		At: now.UnixMilli(), Recent: recent.Milliseconds(), People: s.Total.Present, Waiting: s.Total.Lag,
 		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected - ignored, Seen: s.Total.Messages,
 		Change: s.Change, CompleteRevision: s.CompleteRevision,
+		LacksTiming: s.Level != 0 && !level.Level(s.Level).HasTiming(),
 	}
 	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {
 		f.PeopleSince = h.At

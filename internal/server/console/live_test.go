@@ -17,3 +17,12 @@ func TestActiveUsersSinceRestart(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesLackTimingOnlyAtAKnownOlderLevel(t *testing.T) {
+	t.Parallel()
+	for at, want := range map[int]bool{0: false, 22: true, 23: false} {
+		if got := figuresOf(&node.ClusterStatus{Level: at}, time.Now(), time.Hour).LacksTiming; got != want {
+			t.Errorf("at level %d, LacksTiming = %v, want %v", at, got, want)
+		}
+	}
+}

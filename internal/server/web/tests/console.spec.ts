@@ -94,7 +94,7 @@ when: {all: [{event: Viewed, count: {gte: 2}, within: 10m}, {trait: plan, in: [f
     await expect(why).toContainText(`${plan.observed ?? 'not set'}. Looking for: free or trial`)
     if (said.member) {
       const leaves = said.ahead.find((a: { audience: string }) => a.audience === 'keen').at
-      await expect(why).toContainText(`at ${new Date(leaves).toTimeString().slice(0, 8)}, unless a new event changes that`)
+      await expect(why).toContainText(new RegExp(`${new Date(leaves).toTimeString().slice(0, 8)} [A-Z]{3}\\S*, unless a new event changes that`))
     }
   }
   await page.keyboard.press('.')

@@ -2,7 +2,8 @@
   import Condition from './Condition.svelte'
   import { live } from './live.svelte'
   import type { Why, Would } from './person'
-  import { clock, span, value, when } from './words'
+  import { due } from './timing/due'
+  import { span, value, when } from './words'
 
   /** Why somebody is in an audience, or is not, and what would change it. */
   let { why, now }: { why: Why; now: number } = $props()
@@ -18,8 +19,8 @@
   }
 
   function outcome(w: Would): string {
-    if (why.member) return !w.member ? 'exits immediately' : w.changes ? `stays until ${when(w.changes, now)}` : 'stays'
-    return w.member ? 'enters immediately' : w.changes ? `enters at ${when(w.changes, now)}` : 'cancels the pending entry'
+    if (why.member) return !w.member ? 'exits immediately' : w.changes ? `stays until ${due(w.changes, now)}` : 'stays'
+    return w.member ? 'enters immediately' : w.changes ? `enters at ${due(w.changes, now)}` : 'cancels the pending entry'
   }
 </script>
 
@@ -30,10 +31,10 @@
         Membership in <b>{live.nameOf(why.audience)}</b> is unknown at this time ({why.unknown.join('; ')}).
       {:else if why.member}
         In <b>{live.nameOf(why.audience)}</b> since {why.unknownFields?.since ? `an unknown time (${why.unknownFields.since})` : when(why.since ?? why.at, now)}.
-        {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No exit is scheduled.{/if}
+        {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {due(next.at, now)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No exit is scheduled.{/if}
       {:else}
         Not in <b>{live.nameOf(why.audience)}</b>{why.status === 'paused' ? ', which is paused' : next ? ' yet' : ''}.
-        {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No entry is scheduled.{/if}
+        {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {due(next.at, now)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No entry is scheduled.{/if}
       {/if}
     </p>
     {#if why.begins}<p class="quiet">Events before {when(why.begins, now)} are no longer kept, and are left out here.</p>{/if}
@@ -48,7 +49,7 @@
     {#if uploaded}<p class="quiet">This is an uploaded list. To change who is on it, replace the list.</p>{:else}<ul><Condition of={why.when} {now} /></ul>{/if}
     {#if why.unknownFields?.nearMiss}<p class="quiet">Near misses are unknown, because {why.unknownFields.nearMiss}.</p>{/if}
     {#each why.gates ?? [] as gate (gate.text)}
-      <p class="quiet">{gate.text}{#if gate.until}, until {when(gate.until, now)}{/if}</p>
+      <p class="quiet">{gate.text}{#if gate.until}, until {due(gate.until, now)}{/if}</p>
     {/each}
   </div>
 </div>

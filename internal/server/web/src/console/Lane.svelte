@@ -1,6 +1,7 @@
 <script lang="ts">
   import { live } from './live.svelte'
   import type { Ahead, Lane } from './person'
+  import { due } from './timing/due'
   import { clock, span, when } from './words'
 
   /** One audience over time: solid has happened, hatched will, if nothing else does. */
@@ -36,7 +37,7 @@
 <div class="lane" class:shadow={lane.shadow} class:chosen>
   <button class="name" aria-pressed={chosen} onclick={() => choose(lane.audience)}>
     <b class="one-line" title={live.nameOf(lane.audience)}>{live.nameOf(lane.audience)}</b>
-    <span class:in={current}>{lane.shadow ? (live.row(lane.audience) ? 'shadow, ' : 'draft, ') : ''}{said}{#if next}<span class="next">, {next.type === 'entered' ? 'enters' : 'exits'} {when(next.at, at)}</span>{/if}</span>
+    <span class:in={current}>{lane.shadow ? (live.row(lane.audience) ? 'shadow, ' : 'draft, ') : ''}{said}{#if next}<span class="next">, {next.type === 'entered' ? 'enters' : 'exits'} {due(next.at, at)}</span>{/if}</span>
   </button>
   <div class="track" aria-hidden="true">
     {#each lane.stays.filter((s) => (s.to ?? to) > from && s.from < to) as s (s.from)}
@@ -50,9 +51,9 @@
     {#each coming as s (s.from)}
       {@const right = x(s.to ?? to)}
       <span class="still" class:enters={s.enters} style:left="{x(s.from)}%" style:width="{Math.max(0, right - x(s.from))}%">
-        {#if s.enters}<em>enters {clock(s.from)}</em>{:else if s.to !== undefined && s.to >= to}<em class="far">until {when(s.to, at)} ›</em>{/if}
+        {#if s.enters}<em>enters {due(s.from, at)}</em>{:else if s.to !== undefined && s.to >= to}<em class="far">until {due(s.to, at)} ›</em>{/if}
       </span>
-      {#if s.to !== undefined && s.to < to}<span class="after end" style:left="{right}%">◷ exits {clock(s.to)}</span>{/if}
+      {#if s.to !== undefined && s.to < to}<span class="after end" style:left="{right}%">◷ exits {due(s.to, at)}</span>{/if}
     {/each}
   </div>
 </div>

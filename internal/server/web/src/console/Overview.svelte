@@ -1,6 +1,7 @@
 <script lang="ts">
   import { type Part, partsOf, type Visit } from './person'
-  import { clock, count, span, when } from './words'
+  import { due } from './timing/due'
+  import { count, span, when } from './words'
 
   /**
    * Everything recorded, a block for each session, and a frame around what is drawn below, to
@@ -110,7 +111,7 @@
         <span class="quiet" style:left="{p.x}px" style:width="{p.width}px">idle for {span(p.to - p.from)}</span>
       {:else}
         <span class="ahead" style:left="{p.x}px" style:width="{p.width}px"></span>
-        <span class="under" style:left="{p.x}px" style:max-width="{p.width}px">{here ? `ends ${clock(p.to)}` : 'now'}</span>
+        <span class="under" style:left="{p.x}px" style:max-width="{p.width}px">{here ? `ends ${due(p.to, now)}` : 'now'}</span>
       {/if}
     {/each}
     {#each marks as at (at)}<i style:left="{at}px"></i>{/each}

@@ -11,6 +11,7 @@
   import Overview from './Overview.svelte'
   import { type Explained, fullName, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
   import { editor, person, route } from './route.svelte'
+  import { due } from './timing/due'
   import { who } from './who.svelte'
   import { clock, count, number, short, span, value, when } from './words'
 
@@ -256,7 +257,7 @@
           {#if at !== undefined}
             As of {when(at, live.now)}, {why?.session ? `${span(at - why.session)} into a session` : 'between sessions'}
           {:else if known.session}
-            Session {number(known.sessions)}: active for {span(live.now - known.session.start)}, {count(known.session.events, 'event')}; times out at {when(known.session.ends, live.now)}
+            Session {number(known.sessions)}: active for {span(live.now - known.session.start)}, {count(known.session.events, 'event')}; times out at {due(known.session.ends, live.now)}
           {:else}
             No active session; last seen {when(known.lastMessage ?? known.at, live.now)}, {count(known.sessions, 'session')} in total
           {/if}

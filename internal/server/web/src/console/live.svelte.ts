@@ -96,6 +96,7 @@ export interface Figures {
   seen: number
   change?: Schemas['ChangeProgress']
   completeRevision?: number
+  lacksTiming?: boolean
 }
 
 export interface Happening {
@@ -127,6 +128,7 @@ const silenceMax = 6000 // the node says each 2 seconds that it is there
 class Live {
   now = $state(Date.now())
   figures = $state.raw<Figures>()
+  readonly hasTiming = $derived(!this.figures?.lacksTiming) // the level allows dates and hours
   behind = $state(false) // more and more events wait
   rows = $state.raw<Row[]>() // undefined until they are known
   turn = $state(0) // counts the changes of any size

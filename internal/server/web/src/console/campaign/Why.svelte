@@ -5,6 +5,7 @@
   import '../manage/manage.css'
   import { Polled } from '../manage/request.svelte'
   import { audience, person } from '../route.svelte'
+  import { due } from '../timing/due'
   import { short, when } from '../words'
 
   /** Whether a user got each campaign's message, or why not. The node writes the sentences. */
@@ -15,7 +16,8 @@
   const report = new Polled(3000, (signal) => question('why', { key }, signal))
   const answers = $derived(report.value?.answers ?? [])
 
-  const text = (a: Answer) => a.parts.map((part) => (part.at ? when(part.at, live.now) : part.text)).join('')
+  const time = (at: number) => (at > live.now ? due(at, live.now) : when(at, live.now))
+  const text = (a: Answer) => a.parts.map((part) => (part.at ? time(part.at) : part.text)).join('')
   const shared = (a: Answer) => answers.some((b) => b.audience === a.audience && b.destination !== a.destination)
 </script>
 

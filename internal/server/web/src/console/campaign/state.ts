@@ -4,7 +4,8 @@ import { SvelteSet } from 'svelte/reactivity'
 import { states, type Status } from '../destinations/words'
 import { live } from '../live.svelte'
 import { listAll } from '../rest'
-import { span, when } from '../words'
+import { due } from '../timing/due'
+import { span } from '../words'
 
 export interface State {
   label: string
@@ -57,7 +58,7 @@ const troubles: Partial<Record<Status['state'], string>> = {
 
 /** Says what holds a running trigger's entries after a gap, and until when. */
 function stateOfHold({ reason, until, open, forwarder }: NonNullable<Status['hold']>): State {
-  const end = `${when(Date.parse(until))}${open ? ' at the latest' : ''}`
+  const end = `${due(Date.parse(until))}${open ? ' at the latest' : ''}`
   const sentences = [
     `Messages that follow a wait are held, the oldest until ${end}, because ${reason}.`,
     'Events that cancel them may still arrive.',

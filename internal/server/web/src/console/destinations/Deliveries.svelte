@@ -5,6 +5,7 @@
   import '../manage/manage.css'
   import { Polled } from '../manage/request.svelte'
   import { person } from '../route.svelte'
+  import { due } from '../timing/due'
   import { byTime, cause, quoted, short, when } from '../words'
   import { destination, outcomes, skipOf } from './words'
 
@@ -26,7 +27,7 @@
   function why(delivery: Delivery): string {
     const { outcome, reason = '', exit, openUntil } = delivery
     if (outcome !== 'skipped') return quoted(reason)
-    if (openUntil) return `${skipOf(delivery)}. Still open until ${when(Date.parse(openUntil), live.now)}`
+    if (openUntil) return `${skipOf(delivery)}. Still open until ${due(Date.parse(openUntil), live.now)}`
     if (!exit) return skipOf(delivery)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)
     return `${what} at ${when(Date.parse(exit.at), live.now)}, before the message was sent`

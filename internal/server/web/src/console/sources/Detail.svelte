@@ -6,6 +6,7 @@
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
   import { Action } from '../manage/request.svelte'
   import { rest } from '../rest'
+  import { due } from '../timing/due'
   import { who } from '../who.svelte'
   import { number, quoted, roughly, sentence, span, when } from '../words'
   import { schedule, source, states, type Status } from './words'
@@ -35,7 +36,7 @@
     </h1>
     <p class="quiet">
       {status.source}. {schedule(status.every)}{status.nextRun
-        ? `, next at ${when(Date.parse(status.nextRun), live.now)}`
+        ? `, next at ${due(Date.parse(status.nextRun), live.now)}`
         : ''}.
       {status.lastSuccess
         ? `Last success ${roughly(live.now - Date.parse(status.lastSuccess))} ago.`

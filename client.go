@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -192,3 +193,22 @@ func (c headerCarrier) Get(key string) string { return nats.Header(c).Get(key) }
 func (c headerCarrier) Set(key, value string) { nats.Header(c).Set(key, value) }
 
 func (c headerCarrier) Keys() []string { return slices.Collect(maps.Keys(c)) }
+
+// whileConnected returns a context that also ends when the connection breaks. The caller must call stop.
+func (c *Client) whileConnected(ctx context.Context) (connected context.Context, stop func()) {
+	broken := c.nc.StatusChanged(nats.RECONNECTING)
+	connected, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		select {
+		case <-broken:
+			cancel()
+		case <-connected.Done():
+		}
+	})
+	return connected, func() {
+		cancel()
+		watching.Wait()
+		c.nc.RemoveStatusListener(broken)
+	}
+}

@@ -311,6 +311,7 @@ func (c *dispatcher) run(ctx context.Context) error {
 	defer end()
 	var alive sync.WaitGroup
 	alive.Go(func() { c.heartbeat(work) })
+	err = c.receiveSparse(ctx, work, guard)
 	for err == nil {
 		err = c.receive(ctx, work, guard, messages)
 	}
@@ -325,22 +326,42 @@ func (c *dispatcher) run(ctx context.Context) error {
 	return classify(err)
 }
 
+// receiveSparse enqueues a sparse backlog file by file. After a pull that is not filled, as when the handlers are slow
+// or another replica has the pin, it leaves the rest to receive.
+func (c *dispatcher) receiveSparse(ctx, work context.Context, guard *backlog.Guard) error {
+	info := c.consumer.CachedInfo()
+	pending, after := info.NumPending, info.Delivered.Stream
+	for {
+		guard.BeforePull(ctx)
+		wanted := guard.SparseBatch(pending, after)
+		if wanted == 0 || ctx.Err() != nil {
+			return nil
+		}
+		began := time.Now()
+		batch, err := c.consumer.Fetch(wanted, jetstream.FetchPriorityGroup(consumeGroup), jetstream.FetchMaxWait(pullExpiry))
+		if err != nil {
+			return err
+		}
+		for m := range batch.Messages() {
+			if err := c.enqueue(work, m); err != nil {
+				return err
+			}
+			meta, _ := m.Metadata() // enqueue has read it
+			pending, after = meta.NumPending, max(after, meta.Sequence.Stream)
+			wanted--
+		}
+		if wanted > 0 {
+			return nil
+		}
+		backlog.PauseAfterBatch(ctx, time.Since(began))
+	}
+}
+
 // receive enqueues messages, and returns nil when the connection breaks. The iterator pulls only within Next, so the
 // guard precedes the first pull of each connection.
 func (c *dispatcher) receive(ctx, work context.Context, guard *backlog.Guard, messages jetstream.MessagesContext) error {
-	broken := c.client.nc.StatusChanged(nats.RECONNECTING)
-	defer c.client.nc.RemoveStatusListener(broken)
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	connected, cancel := context.WithCancel(ctx)
-	defer cancel()
-	watching.Go(func() {
-		select {
-		case <-broken:
-			cancel()
-		case <-connected.Done():
-		}
-	})
+	connected, stop := c.client.whileConnected(ctx)
+	defer stop()
 	guard.BeforePull(connected)
 	for connected.Err() == nil {
 		m, err := messages.Next(jetstream.NextContext(connected))

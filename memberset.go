@@ -3,6 +3,8 @@ package usher
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,9 +27,9 @@ type MemberSet struct {
 // ctx bounds only this call: the set then follows entries, exits and erasures until [MemberSet.Stop], which the
 // caller must call.
 //
-// The notice of an erasure can be lost, so the set is loaded again after a reconnection, and every hour. It keeps
-// answering meanwhile, and needs more than twice its memory. If the credentials may not subscribe to those notices,
-// the error wraps [nats.ErrPermissionViolation].
+// The notice of an erasure can be lost, so the set is loaded again after a reconnection, and if an hourly comparison
+// with the nodes fails. It keeps answering meanwhile, and needs more than twice its memory. If the credentials may not
+// subscribe to those notices, the error wraps [nats.ErrPermissionViolation].
 func (c *Client) MemberSet(ctx context.Context, audience AudienceKey) (*MemberSet, error) {
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("member set of %q: %w", audience, ErrAudience)
@@ -71,7 +73,7 @@ func (s *MemberSet) Stop() {
 func (s *MemberSet) run(ctx context.Context, c *Client, audience AudienceKey) {
 	for {
 		old := s.view.Load()
-		if err := old.awaitReload(ctx); err != nil {
+		if err := old.awaitReload(ctx, audience, time.Tick(viewAgeMax)); err != nil {
 			old.markStale(err)
 		}
 		next := c.reloadView(ctx, audience, old.markStale)
@@ -106,7 +108,7 @@ type memberTable struct {
 	keys    map[uint64]UserKey // the inverse of entries
 	applied uint64             // the sequence of the latest transition
 	// erased has the sequences that were after applied when they were erased, because a notice can overtake its
-	// transitions. Those of other audiences stay until the next reload.
+	// transitions. Those of other audiences stay until dropErased.
 	erased map[uint64]bool
 }
 
@@ -149,6 +151,27 @@ func (m *memberTable) erase(seqs []uint64) {
 			m.erased[seq] = true
 		}
 	}
+}
+
+func (m *memberTable) dropErased() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.erased)
+}
+
+// differences returns the keys that are either members or listed, but not both. It removes the members from listed.
+func (m *memberTable) differences(listed map[UserKey]struct{}) (keys []UserKey) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for key := range m.entries {
+		m.mu.RUnlock() // or a transition would wait for the whole loop, and every call of Has behind it
+		if _, both := listed[key]; !both {
+			keys = append(keys, key)
+		}
+		delete(listed, key)
+		m.mu.RLock()
+	}
+	return slices.AppendSeq(keys, maps.Keys(listed))
 }
 
 // remove removes the member whose entry has a sequence, if there is one. The caller holds the lock.

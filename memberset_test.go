@@ -1,10 +1,16 @@
 package usher
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/embedded"
@@ -153,5 +159,96 @@ func TestMemberSetDecodesKeysFromSubjects(t *testing.T) {
 	defer set.Stop()
 	if !set.Has(key) {
 		t.Errorf("got %v and the error %v, want %q", set.view.Load().members.entries, set.Err(), key)
+	}
+}
+
+// listMembers responds like a node that has these pages of vip, and whose look-ups find the members.
+func (s *recordSite) listMembers(pages map[UserKey]MembersPage, members ...UserKey) *nats.Subscription {
+	s.t.Helper()
+	sub, err := s.client.nc.Subscribe(subject.RequestMembers, func(m *nats.Msg) {
+		var r lookupRequest
+		if err := json.Unmarshal(m.Data, &r); err != nil || r.Audience != "vip" {
+			s.t.Errorf("got the request %s, want one about vip", m.Data)
+		}
+		var response any = pages[r.After]
+		if r.Key != "" {
+			response = Membership{Member: slices.Contains(members, r.Key)}
+		}
+		data, _ := json.Marshal(response)
+		_ = m.Respond(data)
+	})
+	testutil.Must(s.t, err)
+	return sub
+}
+
+func TestOldViewIsReloadedUnlessTheNodesConfirmIt(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	s.enter("ann")
+	s.enter("ben")
+	view, err := s.client.loadView(t.Context(), "vip")
+	testutil.Must(t, err)
+	defer view.stop()
+	for name, tt := range map[string]struct {
+		secondPage []Member
+		members    []UserKey
+		want       bool
+	}{
+		"the same members":          {secondPage: []Member{{Key: "ben"}}, want: true},
+		"changes during the list":   {secondPage: []Member{{Key: "cid"}}, members: []UserKey{"ben"}, want: true},
+		"an erasure without notice": {},
+		"a missed entry":            {secondPage: []Member{{Key: "ben"}, {Key: "cid"}}, members: []UserKey{"cid"}},
+	} {
+		pages := map[UserKey]MembersPage{"": {Members: []Member{{Key: "ann"}}, Next: "ann"}, "ann": {Members: tt.secondPage}}
+		node := s.listMembers(pages, tt.members...)
+		if got := view.agreesWithNodes(t.Context(), "vip"); got != tt.want {
+			t.Errorf("%s: got %t, want %t", name, got, tt.want)
+		}
+		testutil.Must(t, node.Unsubscribe())
+	}
+	if err := view.awaitReload(t.Context(), "vip", time.After(0)); err != nil {
+		t.Errorf("without a node: got %v, want a reload without a fault", err)
+	}
+}
+
+func TestConsumePullsASparseBacklogFileByFile(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	var want []UserKey
+	filler := make([]byte, 32<<10)
+	for file := range 22 {
+		want = append(want, UserKey(fmt.Sprintf("u%02d", file)))
+		s.enter(subject.Token(want[file]))
+		for range 128 {
+			testutil.Must(t, s.client.nc.Publish(subject.Transition("other", "zoe"), filler))
+		}
+	}
+	s.listMembers(nil)
+	pulls, err := s.client.nc.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT.>")
+	testutil.Must(t, err)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var mu sync.Mutex
+	var got []UserKey
+	err = s.client.Consume(ctx, "list", "vip", func(_ context.Context, entry Transition) error {
+		mu.Lock()
+		defer mu.Unlock()
+		got = append(got, entry.Key)
+		if len(got) == len(want) {
+			cancel()
+		}
+		return nil
+	}, FromMembers())
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Fatalf("got %v and the error %v, want %v", got, err, want)
+	}
+	first, err := pulls.NextMsgWithContext(t.Context())
+	testutil.Must(t, err)
+	var pull struct{ Batch int }
+	testutil.Must(t, json.Unmarshal(first.Data, &pull))
+	if pull.Batch != 1 {
+		t.Errorf("the first pull was for %d transitions, want 1", pull.Batch)
 	}
 }

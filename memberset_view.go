@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +23,8 @@ import (
 const (
 	// viewAgeMax bounds how long an erased user stays in a [MemberSet] whose notice was lost.
 	viewAgeMax = time.Hour
+	// differencesMax bounds the users whom a comparison with the nodes looks up one by one.
+	differencesMax = 10_000
 	// viewCheckInterval is how often a view checks for the faults that its reader does not report.
 	viewCheckInterval = 10 * time.Second
 )
@@ -113,16 +117,18 @@ func (v *memberView) decode(m *backlog.Message) (Transition, error) {
 	return Transition{Type: Entered, Key: UserKey(strings.Clone(key))}, nil // the clone frees the subject
 }
 
-// awaitReload returns the reason why the view may have missed something, or nil when it is old or ctx ends.
-func (v *memberView) awaitReload(ctx context.Context) error {
-	old := time.After(viewAgeMax)
+// awaitReload returns the reason why the view may have missed something, or nil when ctx ends. It also returns nil
+// at a tick of old, unless the nodes confirm the view.
+func (v *memberView) awaitReload(ctx context.Context, audience AudienceKey, old <-chan time.Time) error {
 	checks := time.Tick(viewCheckInterval)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-old:
-			return nil
+			if !v.agreesWithNodes(ctx, audience) && len(v.statuses) == 0 { // a change of status is reported below
+				return nil
+			}
 		case <-v.statuses:
 			return nats.ErrDisconnected
 		case err := <-v.ended:
@@ -133,6 +139,39 @@ func (v *memberView) awaitReload(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// agreesWithNodes reports whether the nodes list the view's members. They have the keys in memory, while a load reads
+// every file with an entry.
+//
+// The list only decides whether to load. It cannot replace a load, because it has no sequences, and may lag behind the
+// stream. If Ann enters after her page was listed, she differs at first, so each difference is looked up again.
+func (v *memberView) agreesWithNodes(ctx context.Context, audience AudienceKey) bool {
+	if v.fault.Load() != nil {
+		return false
+	}
+	ctx, stop := v.client.whileConnected(ctx) // look-ups would retry, while [MemberSet.Err] must report the outage
+	defer stop()
+	v.members.dropErased()
+	listed := make(map[UserKey]struct{}, v.members.size())
+	for after := UserKey(""); ; {
+		page, err := v.client.MembersAfter(ctx, audience, after, math.MaxInt32)
+		if err != nil {
+			return false
+		}
+		for _, m := range page.Members {
+			listed[m.Key] = struct{}{}
+		}
+		after = page.Next
+		if after == "" {
+			break
+		}
+	}
+	differences := v.members.differences(listed)
+	return len(differences) <= differencesMax && !slices.ContainsFunc(differences, func(key UserKey) bool {
+		member, err := v.client.IsMember(ctx, audience, key)
+		return err != nil || member != v.members.has(key)
+	})
 }
 
 // check detects dropped notices, and a restore, after which the reader would resume at a sequence of the old stream.

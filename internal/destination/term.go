@@ -151,7 +151,7 @@ func (s *subscription) prepareConsumer(ctx context.Context) {
 func (s *subscription) startPulling(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var pulling sync.WaitGroup
-	s.puller = s.newPuller(ctx)
+	s.puller = s.newPuller()
 	pulling.Go(func() { s.abort(s.puller.run(ctx)) })
 	return func() {
 		cancel()

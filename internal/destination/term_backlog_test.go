@@ -161,23 +161,3 @@ func TestLagNeedsNoLongSearch(t *testing.T) {
 		})
 	}
 }
-
-func TestSparseBacklogIsPulledFileByFile(t *testing.T) {
-	t.Parallel()
-	const end = 1000 * fileSpan
-	for name, tt := range map[string]struct {
-		pending, after uint64
-		want           int
-	}{
-		"files apart":    {120, 0, 1},
-		"a few per file": {12_000, 0, 12},
-		"dense":          {1_000_000, 0, pullMax},
-		"near the end":   {5, end - fileSpan, pullMax},
-		"live":           {5, end + 1, pullMax},
-		"idle":           {0, 0, pullMax},
-	} {
-		if got := batchFor(tt.pending, tt.after, end); got != tt.want {
-			t.Errorf("%s: got %d, want %d", name, got, tt.want)
-		}
-	}
-}

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -12,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/backlog"
 )
 
@@ -25,12 +25,6 @@ const (
 	pullEvery = time.Second
 	// idlePullEvery is the same for a node without the pin.
 	idlePullEvery = 15 * time.Second
-	// A backlog is sparse if it has less than one transition in sparseEvery, among at least sparseSpanMin. Each request
-	// is then for those of about fileSpan sequences, and is followed by a pause of at most sparsePauseMax.
-	sparseEvery    = 64
-	fileSpan       = 8192
-	sparseSpanMin  = 16 * fileSpan
-	sparsePauseMax = 250 * time.Millisecond
 
 	// The server ends a request with these statuses, among others.
 	statusExpired  = "408"
@@ -53,18 +47,8 @@ type puller struct {
 	reply    string     // of the latest request
 	received bool       // since the latest request
 	large    bool       // the next message exceeds pullBytesMax
-	end      uint64     // the stream's last sequence at the start; 0 if unknown
-	batch    int        // of the next request
-}
-
-// batchFor returns how many of the pending transitions after a sequence to request at once. While the server reads one
-// old file after the other, it stores only one live transition between two of them.
-func batchFor(pending, after, end uint64) int {
-	span := end - min(after, end)
-	if pending == 0 || span < max(sparseSpanMin, pending*sparseEvery) {
-		return pullMax
-	}
-	return int(max(1, pending*fileSpan/span))
+	pending  uint64     // the consumer's backlog; 0 after a redelivery, which needs no search
+	after    uint64     // the sequence that the backlog follows
 }
 
 type pullRequest struct {
@@ -75,7 +59,7 @@ type pullRequest struct {
 	Pin      string        `json:"id,omitempty"`
 }
 
-func (s *subscription) newPuller(ctx context.Context) *puller {
+func (s *subscription) newPuller() *puller {
 	p := &puller{
 		nc:       s.nc,
 		guard:    s.guard,
@@ -88,13 +72,8 @@ func (s *subscription) newPuller(ctx context.Context) *puller {
 	if s.cfg.host != nil {
 		p.unpinned = idlePullEvery
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if stream, err := s.js.Stream(ctx, subject.StreamTransitions); err == nil {
-		p.end = stream.CachedInfo().State.LastSeq
-	}
 	info := s.consumer.CachedInfo()
-	p.batch = batchFor(info.NumPending, info.Delivered.Stream, p.end)
+	p.pending, p.after = info.NumPending, info.Delivered.Stream
 	return p
 }
 
@@ -129,10 +108,10 @@ func (p *puller) run(ctx context.Context) error {
 // pause waits for as long as a request for a sparse backlog has taken.
 func (p *puller) pause(ctx context.Context, took time.Duration) {
 	p.mu.Lock()
-	sparse := p.batch < pullMax
+	sparse := p.guard.SparseBatch(p.pending, p.after) > 0
 	p.mu.Unlock()
 	if sparse {
-		_ = retry.Sleep(ctx, min(took, sparsePauseMax)) // run checks ctx
+		backlog.PauseAfterBatch(ctx, took)
 	}
 }
 
@@ -151,7 +130,8 @@ func whenClosed(sub *nats.Subscription) <-chan struct{} {
 // always waiting.
 func (p *puller) pull(reply string) (next time.Duration) {
 	p.mu.Lock()
-	r := pullRequest{Batch: p.batch, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
+	batch := cmp.Or(p.guard.SparseBatch(p.pending, p.after), pullMax)
+	r := pullRequest{Batch: batch, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
 	if p.large {
 		r.Batch, r.MaxBytes = 1, math.MaxInt32
 	}
@@ -184,9 +164,9 @@ func (p *puller) handle(m *nats.Msg) {
 		notify(p.again)
 	}
 	p.received = true
-	p.batch = pullMax // a redelivery needs no search, and a recovery must be quick
+	p.pending = 0
 	if meta, err := m.Metadata(); err == nil && meta.NumDelivered == 1 {
-		p.batch = batchFor(meta.NumPending, meta.Sequence.Stream, p.end)
+		p.pending, p.after = meta.NumPending, meta.Sequence.Stream
 	}
 	p.mu.Unlock()
 	p.receive(m)

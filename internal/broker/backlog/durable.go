@@ -20,6 +20,10 @@ const (
 	pullAttempts = 3
 	// connectedPoll is how often a guard checks whether its connection is back.
 	connectedPoll = 20 * time.Millisecond
+	// A backlog is sparse if it has less than one transition in sparseEvery, over at least sparseFilesMin files.
+	sparseEvery    = 64
+	sparseFilesMin = 16
+	sparsePauseMax = 250 * time.Millisecond
 )
 
 // clearRest prepares every search from a sequence to the end, for a reader that cannot call [Scout.Clear] before each
@@ -62,6 +66,7 @@ type Guard struct {
 
 	connections atomic.Uint64 // how many the client had made at the last BeforePull that prepared
 	prepared    atomic.Pointer[time.Time]
+	layout      atomic.Pointer[layout] // at the last pass; nil before the first
 
 	turn  chan struct{} // has a value while the scout is in use
 	scout *Scout
@@ -109,6 +114,28 @@ func (g *Guard) BeforePull(ctx context.Context) {
 	}
 }
 
+// SparseBatch returns how many of the pending transitions after a sequence lie in one file, or 0 if the backlog is dense
+// or short. The consumer should pull only that many, and then call [PauseAfterBatch].
+//
+// For example, 12,000 members in 1,000 files are pulled 12 at a time. A pull of 1,000 would read 80 files in a row, and
+// the server stores only one live transition between two of them.
+func (g *Guard) SparseBatch(pending, after uint64) int {
+	l := g.layout.Load()
+	if l == nil || pending == 0 || l.isShort(after) {
+		return 0
+	}
+	files := min(l.filesFrom(after), l.bytes/fileBytes) // deleted files cost nothing
+	if files < sparseFilesMin || files*l.perFile < pending*sparseEvery {
+		return 0
+	}
+	return int(max(1, pending/files))
+}
+
+// PauseAfterBatch waits for as long as the pull of a [Guard.SparseBatch] has taken, or until ctx ends.
+func PauseAfterBatch(ctx context.Context, took time.Duration) {
+	_ = retry.Sleep(ctx, min(took, sparsePauseMax)) // the caller checks ctx
+}
+
 // BeforeAck returns when a transition that was stored at some time may be acknowledged. If that is recent, so are the
 // files after it, which the server has indexed while it wrote them.
 func (g *Guard) BeforeAck(ctx context.Context, stored time.Time) {
@@ -152,6 +179,7 @@ func (g *Guard) pass(ctx context.Context) error {
 		return err
 	}
 	l := layoutOf(&stream.State)
+	g.layout.Store(&l)
 	if l.isShort(l.first) {
 		return nil
 	}

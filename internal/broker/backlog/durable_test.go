@@ -63,3 +63,26 @@ func TestGuardReadsOnlyForAConsumerThatMaySearchFar(t *testing.T) {
 		})
 	}
 }
+
+func TestSparseBacklogIsPulledFileByFile(t *testing.T) {
+	t.Parallel()
+	const fileSpan = 8192
+	const end = 1000*fileSpan + 1
+	var g Guard
+	g.layout.Store(&layout{first: 1, last: end, bytes: 1000 * fileBytes, perFile: fileSpan})
+	for name, tt := range map[string]struct {
+		pending, after uint64
+		want           int
+	}{
+		"files apart":    {120, 0, 1},
+		"a few per file": {12_000, 0, 12},
+		"dense":          {1_000_000, 0, 0},
+		"near the end":   {5, end - fileSpan, 0},
+		"live":           {5, end + 1, 0},
+		"idle":           {0, 0, 0},
+	} {
+		if got := g.SparseBatch(tt.pending, tt.after); got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
+		}
+	}
+}

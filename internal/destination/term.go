@@ -32,6 +32,7 @@ type subscription struct {
 	reports  *rate.Limiter
 	logGap   rate.Sometimes
 	repull   rate.Sometimes
+	catchUp  rate.Sometimes
 	running  sync.WaitGroup // has the scheduler of every term until it has ended
 	// closedUpTo is a sequence up to which a campaign has no open entry.
 	closedUpTo atomic.Uint64
@@ -98,6 +99,7 @@ func newSubscription(e *Engine, consumer jetstream.Consumer) *subscription {
 		reports:  rate.NewLimiter(rate.Every(reportEvery), reportBurst),
 		logGap:   rate.Sometimes{Interval: time.Second},
 		repull:   rate.Sometimes{Interval: pullEvery / 2},
+		catchUp:  rate.Sometimes{Interval: time.Minute},
 		gaps:     gap.New(info.Delivered.Consumer, info.Delivered.Stream),
 		settled:  make(map[uint64]time.Time),
 	}

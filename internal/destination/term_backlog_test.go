@@ -161,3 +161,22 @@ func TestLagNeedsNoLongSearch(t *testing.T) {
 		})
 	}
 }
+
+func TestIdleConsumerWithTwoFiltersStaysNearTheEnd(t *testing.T) {
+	withTermSite(t, func(t *testing.T, s *termSite) {
+		s.apply(`"audience": "vip", "on_erasure": "remove"`)
+		s.start("a", 0)
+		s.toggle("vip", "ann")
+		s.wantAfter(time.Second, "a: ann entered")
+		var end uint64
+		for range 24 { // three files
+			ack, err := s.admin.js.Publish(t.Context(), subject.Transition("other", "zoe"), make([]byte, 512<<10))
+			testutil.Must(t, err)
+			end = ack.Sequence
+		}
+		s.wantAfter(3 * idlePollEvery)
+		if info := s.consumer(); info.Delivered.Stream != end+1 || hasPending(info) {
+			t.Errorf("got the last delivery %d, pending: %t; want %d and nothing pending", info.Delivered.Stream, hasPending(info), end+1)
+		}
+	})
+}

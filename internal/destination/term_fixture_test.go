@@ -73,8 +73,8 @@ func newTermSite(t *testing.T) *termSite {
 	s.admin = s.connect("admin").Service
 	s.document = control.Resource{Kind: catalog.Kind, Name: termDestination, Created: time.Now()}
 	_, err = s.admin.js.CreateStream(t.Context(), jetstream.StreamConfig{
-		Name: subject.StreamTransitions, Subjects: []string{subject.Transitions("*")}, Storage: jetstream.MemoryStorage,
-		AllowDirect: true,
+		Name: subject.StreamTransitions, Subjects: []string{subject.Transitions("*"), subject.RemovalsAll},
+		Storage: jetstream.MemoryStorage, AllowDirect: true,
 	})
 	testutil.Must(t, err)
 	_, err = s.admin.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{

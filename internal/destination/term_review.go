@@ -116,6 +116,7 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	if retired {
 		s.unpin(call)
 	}
+	s.advanceIdle(call, info)
 	if pinOf(info) != "" {
 		return false, nil
 	}
@@ -125,6 +126,23 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	}
 	summoned := s.summon(ctx, info)
 	return !summoned, nil
+}
+
+// advanceIdle keeps the last delivery of an idle consumer with two filters near the stream's end, with a wake-up
+// message that it ignores.
+//
+// For example, a campaign has its last entry on Monday, a sync stores a million other transitions on Tuesday, and the
+// server restarts on Wednesday. Without replicas it searches from Monday again. With two filters it then reads the sync's
+// files in one step, even if the guard has had them indexed.
+func (s *subscription) advanceIdle(ctx context.Context, info *jetstream.ConsumerInfo) {
+	if !s.cfg.stored() || len(info.Config.FilterSubjects) < 2 || hasPending(info) {
+		return
+	}
+	s.catchUp.Do(func() {
+		if s.guard.RewindsFar(ctx, info.Delivered.Stream) {
+			_ = s.nc.Publish(s.summonsSubject(), []byte("{}")) // if lost, a later poll repeats it
+		}
+	})
 }
 
 // pollInterval returns the time until the next poll, given the result of the last.

@@ -136,6 +136,16 @@ func PauseAfterBatch(ctx context.Context, took time.Duration) {
 	_ = retry.Sleep(ctx, min(took, sparsePauseMax)) // the caller checks ctx
 }
 
+// RewindsFar reports whether a restart of the server would make the consumer search many files again, because its last
+// delivery had that sequence.
+func (g *Guard) RewindsFar(ctx context.Context, delivered uint64) bool {
+	if !g.rewinds {
+		return false
+	}
+	stream, err := g.scout.store.info(ctx)
+	return err == nil && !layoutOf(&stream.State).isShort(delivered)
+}
+
 // BeforeAck returns when a transition that was stored at some time may be acknowledged. If that is recent, so are the
 // files after it, which the server has indexed while it wrote them.
 func (g *Guard) BeforeAck(ctx context.Context, stored time.Time) {

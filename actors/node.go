@@ -65,6 +65,7 @@ type Node struct {
 	alarmLimiters sync.Map            // *rate.Sometimes, by kind of alarm
 	rejects       *counterMap[string] // by reason
 	stopping      atomic.Bool         // fenced or draining
+	waitingPages  atomic.Int64        // see waitingPagesMax
 
 	addressTraits   atomic.Pointer[[]string]        // nil if none is indexed
 	lastAddressScan atomic.Pointer[context.Context] // ends with that scan

@@ -22,8 +22,9 @@ type partitionQuery struct {
 type userQuery struct {
 	key        membership.UserKey
 	erase      bool
-	background bool // see [partition.Query]
-	records    bool // read gets the membership records of [partition.Machine.Records]
+	background bool  // see [partition.Query]
+	awaitsUpTo int64 // likewise
+	records    bool  // read gets the membership records of [partition.Machine.Records]
 	// upTo, if set, is a log sequence. The response is a [Progress] until the stored transitions reflect it.
 	upTo *uint64
 	// read runs in the user's actor, and returns the response.
@@ -152,7 +153,7 @@ func (q *userQuery) serve(a *partitionActor, ctx actor.Context) {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
 	}
-	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.background})
+	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.background, AwaitsUpTo: q.awaitsUpTo})
 }
 
 // inspect passes a pending query to the user's actor, which responds to the caller directly.

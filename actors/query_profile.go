@@ -10,12 +10,17 @@ import (
 )
 
 // Profile returns a user's current attributes and memberships, after every message that their partition has
-// read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
+// read. A public profile has only the data that a browser may see, and waits briefly for an overdue deadline.
+// The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
 	read := func(a *userActor, _ *inspectUser) any {
 		return new(a.state.Profile(a.shared.evaluator, n.config.Now().UnixMilli(), public))
 	}
-	profile, err := responseAs[*membership.Profile](n.queryUser(ctx, &userQuery{key: key, read: read}))
+	query := n.queryUser
+	if public {
+		query = n.queryForPage
+	}
+	profile, err := responseAs[*membership.Profile](query(ctx, &userQuery{key: key, read: read}))
 	if err != nil {
 		return nil, fmt.Errorf("profile of %q: %w", key, err)
 	}

@@ -28,7 +28,8 @@ const (
 // up to seq, and their deadlines up to now, in Unix milliseconds. It does not wait for
 // either. The errors are those of [Node.Inspect].
 func (n *Node) UserProgress(ctx context.Context, key membership.UserKey, seq uint64, now int64) (Progress, error) {
-	return responseAs[Progress](n.queryCaughtUp(ctx, key, seq, now, func(*userActor, *inspectUser) any { return CaughtUp }))
+	q := caughtUpQuery(key, seq, now, func(*userActor, *inspectUser) any { return CaughtUp })
+	return responseAs[Progress](n.queryUser(ctx, q))
 }
 
 // Contact is a key's contact data. Only Progress is set unless it is [CaughtUp].
@@ -43,7 +44,19 @@ type Contact struct {
 // Contact is [Node.UserProgress] that also reads the key's state, in the same step. The errors are those
 // of [Node.Explain].
 func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, now int64, q session.ContactQuery) (Contact, error) {
-	response, err := n.queryCaughtUp(ctx, key, seq, now, func(a *userActor, m *inspectUser) any {
+	return asContact(n.queryUser(ctx, contactQuery(key, seq, now, q)))
+}
+
+// Hasten is [Node.Contact] for a caller who waits for the user. It also moves the user's deadlines up to now ahead of
+// all others, so that a repetition soon finds them caught up (rule 42).
+func (n *Node) Hasten(ctx context.Context, key membership.UserKey, seq uint64, now int64) (Contact, error) {
+	q := contactQuery(key, seq, now, session.ContactQuery{})
+	q.awaitsUpTo = now
+	return asContact(n.queryUser(ctx, q))
+}
+
+func contactQuery(key membership.UserKey, seq uint64, now int64, q session.ContactQuery) *userQuery {
+	return caughtUpQuery(key, seq, now, func(a *userActor, m *inspectUser) any {
 		contact, ok := a.state.Contact(a.shared.evaluator, now, q)
 		if !ok {
 			return fmt.Errorf("%w: require %q or exclude %q", ErrAudience, q.Audience, q.Exclude)
@@ -54,6 +67,9 @@ func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, 
 		}
 		return found
 	})
+}
+
+func asContact(response any, err error) (Contact, error) {
 	switch response := response.(type) {
 	case Progress:
 		return Contact{Progress: response}, nil
@@ -85,12 +101,12 @@ func (n *Node) partitionProgress(ctx context.Context, number int, reached func(s
 	return responseAs[Progress](n.request(ctx, n.supervisor, &partitionQuery{number, serve}))
 }
 
-// queryCaughtUp is queryUser for a read that needs a user who has caught up. Otherwise the response is a [Progress].
-func (n *Node) queryCaughtUp(ctx context.Context, key membership.UserKey, seq uint64, now int64, read func(*userActor, *inspectUser) any) (any, error) {
-	return n.queryUser(ctx, &userQuery{key: key, background: true, upTo: &seq, read: func(a *userActor, m *inspectUser) any {
+// caughtUpQuery returns a query whose read needs a user who has caught up. Otherwise the response is a [Progress].
+func caughtUpQuery(key membership.UserKey, seq uint64, now int64, read func(*userActor, *inspectUser) any) *userQuery {
+	return &userQuery{key: key, background: true, upTo: &seq, read: func(a *userActor, m *inspectUser) any {
 		if a.state.Waiting() || a.state.Overdue(a.shared.evaluator, now) {
 			return UserBehind
 		}
 		return read(a, m)
-	}})
+	}}
 }

@@ -16,6 +16,7 @@ func (uc *userCache) onQuery(in Query) {
 		e.packedIn = spareID
 	}
 	uc.m.publisher.expedite(e)
+	uc.m.timers.hasten(e, in.AwaitsUpTo)
 	if e.takesNewInput() {
 		uc.inspect(e, in.ID)
 		return

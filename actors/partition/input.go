@@ -273,6 +273,9 @@ type Query struct {
 	ID  uint64
 	// Background says that the query is no sign of a visit, so the user is not cached for it.
 	Background bool
+	// AwaitsUpTo, unless it is 0, says that the caller waits for the user's deadlines up to that instant. The next
+	// message of the log fires them. The response does not wait for that, so the caller repeats the query.
+	AwaitsUpTo int64
 }
 
 // Forget erases a key. [Forgotten] follows when the erasure is complete.

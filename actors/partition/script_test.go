@@ -215,7 +215,7 @@ func request(t *testing.T, word string, key membership.UserKey, a args) partitio
 	t.Helper()
 	switch word {
 	case "query":
-		return partition.Query{Key: key, ID: a.uint("id"), Background: a["background"] != ""}
+		return partition.Query{Key: key, ID: a.uint("id"), Background: a["background"] != "", AwaitsUpTo: int64(a.uint("awaits"))}
 	case "forget":
 		return partition.Forget{Key: key, ID: a.uint("id")}
 	case "reconcile":

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -17,6 +18,8 @@ import (
 type timers struct {
 	m *Machine
 	timerIndex
+	// awaited has copies of the deadlines that queries wait for. The index decides whether a key is still due.
+	awaited keyindex.Queue
 
 	armed     int64      // the earliest Arm since the last Clock; membership.Never if none
 	tickSent  int64      // when the outstanding tick was appended, by the wall clock; 0 if none
@@ -24,30 +27,74 @@ type timers struct {
 	lead      *clockLead // nil unless ingestion time is ahead of the clock
 }
 
-// fireDue delivers a tick to each user with a deadline up to the flight's ingestion time, within the budget: to
-// visitors first, and otherwise earliest first. The rest stay due, and later messages fire them (rule 1).
+// fireDue delivers a tick to each user with a deadline up to the flight's ingestion time, within the budget. The rest
+// stay due, and later messages fire them. The order changes no result (rules 1 and 42).
 //
 // The tick carries the message's sequence minus one, so that it precedes the message's own input.
 func (tm *timers) fireDue(f *flight) {
 	tick := rules.Input{Kind: rules.TickInput, At: f.at.logTime, Seq: f.at.seq - 1}
+	tm.fireAwaited(&tick, f)
 	left := tm.budget(tm.spareWork())
-	for range tm.budget(tm.spareForVisitors()) {
-		key, ok := tm.visitors.due(tick.At)
+	leftForVisitors := tm.budget(tm.spareForVisitors())
+
+	fired := tm.fireVisitors(tm.visitors.due, leftForVisitors, &tick, f)
+	left -= fired
+	leftForVisitors -= fired
+	left -= tm.fireOthers(tm.others.due, left, &tick, f)
+
+	left -= tm.fireVisitors(tm.visitors.dueInCrowd, leftForVisitors, &tick, f)
+	tm.fireOthers(tm.others.dueInCrowd, left, &tick, f)
+}
+
+// takeDue removes a deadline up to now from the index, and returns its key.
+type takeDue func(now int64) (membership.UserKey, bool)
+
+// fireVisitors fires up to most deadlines, whose transitions are not deferred.
+func (tm *timers) fireVisitors(take takeDue, most int, tick *rules.Input, f *flight) (fired int) {
+	for ; fired < most; fired++ {
+		key, ok := take(tick.At)
 		if !ok {
 			break
 		}
-		tm.m.cache.deliver(key, tick, f)
+		tm.m.cache.deliver(key, *tick, f)
 		e := tm.m.cache.entries[key]
 		tm.promote(e)
 		tm.m.publisher.expedite(e)
-		left--
 	}
-	for ; left > 0 && tm.m.publisher.deadlines < tm.share(); left-- {
-		key, ok := tm.others.due(tick.At)
+	return fired
+}
+
+// fireOthers fires up to most deadlines, unless the deferrable transitions of earlier ones fill the share.
+func (tm *timers) fireOthers(take takeDue, most int, tick *rules.Input, f *flight) (fired int) {
+	for ; fired < most && tm.m.publisher.deadlines < tm.share(); fired++ {
+		key, ok := take(tick.At)
 		if !ok {
-			return
+			break
 		}
-		tm.m.cache.deliver(key, tick, f)
+		tm.m.cache.deliver(key, *tick, f)
+	}
+	return fired
+}
+
+// awaitedMax bounds the keys whose deadlines queries wait for. A further query has no effect until it is repeated.
+const awaitedMax = 256
+
+// hasten moves an entry's deadline to the front, if it is at or before an instant. It does not fire it (rule 42a).
+func (tm *timers) hasten(e *entry, upTo int64) {
+	if at := e.timer.At(); at <= upTo && tm.awaited.Len() < awaitedMax {
+		tm.awaited.Set(string(e.key), at)
+	}
+}
+
+// fireAwaited fires the deadlines that queries wait for. Like live events, they need no spare work.
+func (tm *timers) fireAwaited(tick *rules.Input, f *flight) {
+	for tm.awaited.MinValue() <= tick.At {
+		key := membership.UserKey(tm.awaited.MinKey())
+		tm.awaited.Delete(string(key))
+		if tm.takeIfDue(key, tm.m.cache.entries[key], tick.At) {
+			tm.m.cache.deliver(key, *tick, f)
+			tm.m.publisher.expedite(tm.m.cache.entries[key])
+		}
 	}
 }
 
@@ -125,6 +172,10 @@ func (tm *timers) pump() {
 	at := tm.tickTime(next, tm.spareForVisitors())
 	if otherAt := tm.tickTime(other, tm.spareWork()); otherAt < at {
 		next, at = other, otherAt
+	}
+	awaited := tm.awaited.MinValue()
+	if awaitedAt := tm.tickTime(awaited, awaitedMax); awaitedAt < at {
+		next, at = awaited, awaitedAt
 	}
 	if tm.tickSent > 0 {
 		at = max(at, tm.tickSent+tickTimeout)

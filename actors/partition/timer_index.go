@@ -16,9 +16,15 @@ type timerIndex struct {
 
 // deadlines orders keys by their next deadline. A key with an entry has it there, so that an event needs no lookup.
 // All other keys, which may be millions, are in a compact queue. No key is in both.
+//
+// A crowd is many keys with the same deadline. If a sale starts at 10:00 for a million users, loading them takes
+// minutes. So the queue sets them aside, and a reminder of 10:00:30 need not wait for them (rule 42c).
 type deadlines struct {
 	active keyindex.Timers[*entry]
 	idle   keyindex.Queue
+
+	takenAt int64 // the last deadline that due took from idle
+	taken   int   // how many keys in a row had it
 }
 
 // Before orders entries by key.
@@ -104,6 +110,23 @@ func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
 	}
 }
 
+// takeIfDue removes a key's deadline, out of turn, if it is at or before now. e is the key's entry, or nil.
+func (x *timerIndex) takeIfDue(key membership.UserKey, e *entry, now int64) bool {
+	if e != nil {
+		due := e.timer.At() <= now
+		if due {
+			x.set(e, membership.Never)
+		}
+		return due
+	}
+	idle := x.idleOf(key)
+	if at, ok := idle.Get(string(key)); !ok || at > now {
+		return false
+	}
+	idle.Delete(string(key))
+	return true
+}
+
 // idleUntil returns the keys without an entry whose deadline is at or before an instant, and reports whether
 // there are no more than most.
 func (x *timerIndex) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
@@ -135,20 +158,45 @@ func (d *deadlines) earliest() int64 {
 	return min(active, d.idle.MinValue())
 }
 
-// due takes the first key, by deadline and then by name, whose deadline is at or before now.
-// The key has no deadline until it is set again.
+// crowdMin is the number of equal deadlines in a row after which the remaining ones count as a crowd.
+const crowdMin = 64
+
+// due takes the first key, by deadline and then by name, whose deadline is at or before now. It leaves out the keys
+// of a crowd that have no entry. The key has no deadline until it is set again.
 func (d *deadlines) due(now int64) (membership.UserKey, bool) {
 	e, active := d.active.First(membership.Never)
-	idle := d.idle.MinValue()
+	idle := d.idle.NextValue()
 	if min(active, idle) > now {
 		return "", false
 	}
 	if idle <= active {
-		if key := d.idle.MinKey(); idle < active || key < string(e.key) {
+		if key := d.idle.NextKey(); idle < active || key < string(e.key) {
 			d.idle.Delete(key)
+			d.noteTaken(idle)
 			return membership.UserKey(key), true
 		}
 	}
 	d.active.Set(e, &e.timer, membership.Never)
 	return e.key, true
+}
+
+// noteTaken follows the deadlines that due takes from idle, and sets a crowd aside.
+func (d *deadlines) noteTaken(at int64) {
+	if at != d.takenAt {
+		d.takenAt, d.taken = at, 0
+	}
+	d.taken++
+	if d.taken == crowdMin {
+		d.idle.SetAside(at)
+	}
+}
+
+// dueInCrowd takes the first of the keys that due leaves out.
+func (d *deadlines) dueInCrowd(now int64) (membership.UserKey, bool) {
+	if first := d.idle.MinValue(); first > now || first == d.idle.NextValue() {
+		return "", false
+	}
+	key := d.idle.MinKey()
+	d.idle.Delete(key)
+	return membership.UserKey(key), true
 }

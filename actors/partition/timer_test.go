@@ -2,6 +2,7 @@ package partition_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,5 +67,55 @@ func TestBurstOfDeadlinesDoesNotHoldUpEvents(t *testing.T) {
 			step("passivated key=%s", key)
 		}
 		passivating = nil
+	}
+}
+
+// amidCrowd returns a machine with 2,000 stored users who are due at 2000, and zoe, who is due at 2030. The first of
+// them are loading, and use up the share.
+func amidCrowd(t *testing.T) *deferring {
+	t.Helper()
+	d := newDeferring(t, "undone=8192")
+	heads := []partition.SnapshotHead{{Key: "zoe", Next: 2030, Evaluation: rules.EvaluationVersion}}
+	for i := range 2000 {
+		key := membership.UserKey(fmt.Sprintf("old-%04d", i))
+		heads = append(heads, partition.SnapshotHead{Key: key, Next: 2000, Evaluation: rules.EvaluationVersion})
+	}
+	d.machine.Step(partition.SnapshotsScanned{Scan: 1, Done: true, Heads: heads})
+	d.do("clock now=2000")
+	d.do("tick seq=1 at=2000 for=2000")
+	return d
+}
+
+func TestAwaitedDeadlineFiresAtTheNextMessage(t *testing.T) {
+	t.Parallel()
+	for query, want := range map[string]bool{"awaits=2000": true, "awaits=1999": false, "": false, "background=true": false} {
+		d := amidCrowd(t)
+		before := slices.Concat(
+			d.do("query key=old-1999 id=1 %s", query),
+			d.do("snapshot key=old-1999 at=900 next=2000 revision=1"),
+			d.do("activated key=old-1999"),
+			d.do("passivated key=old-1999"),
+			d.do("clock now=2005"),
+		)
+		if slices.ContainsFunc(before, func(e string) bool { return strings.HasPrefix(e, "deliver") }) {
+			t.Errorf("%q: got %q, want no step before the log has a tick", query, before)
+		}
+		if slices.Contains(before, "AppendTick{At:2000}") != want {
+			t.Errorf("%q: got %q, want a tick at once: %t", query, before, want)
+		}
+		if got := d.do("tick seq=2 at=2005 for=2000"); slices.Contains(got, "ReadSnapshot{Key:old-1999}") != want {
+			t.Errorf("%q: got %q, want the user loaded: %t", query, got, want)
+		}
+		if want && d.exit("old-1999") {
+			t.Errorf("%q: got a deferrable exit, want an urgent one", query)
+		}
+	}
+}
+
+func TestLaterDeadlinePassesACrowd(t *testing.T) {
+	t.Parallel()
+	got := amidCrowd(t).do("tick seq=2 at=2030 for=2000")
+	if !slices.Contains(got, "ReadSnapshot{Key:zoe}") || !slices.Contains(got, "ReadSnapshot{Key:old-0256}") {
+		t.Errorf("got %q, want zoe and the next user of the crowd loaded", got)
 	}
 }

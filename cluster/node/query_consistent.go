@@ -13,14 +13,13 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A consistent look-up includes every message that was acknowledged under its key, and the identity merges that
-// those began. The key's owner waits for them, and then serves the plain look-up.
+// A consistent look-up includes every message that was acknowledged under its key, the identity merges that
+// those began, and the key's due deadlines. The key's owner waits for them, and then serves the plain look-up.
 
 const (
 	// consistentMax bounds a node's consistent look-ups, including those that other nodes have forwarded.
@@ -111,7 +110,7 @@ func (s *services) awaitUser(ctx context.Context, n *actors.Node, key membership
 		return err
 	}
 	for attempt := 0; ; attempt++ {
-		user, err := n.Contact(ctx, key, end, now.UnixMilli(), session.ContactQuery{})
+		user, err := n.Hasten(ctx, key, end, now.UnixMilli())
 		switch {
 		case err != nil:
 			return err

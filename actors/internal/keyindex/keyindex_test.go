@@ -85,6 +85,17 @@ func TestQueueOrdersByValueThenKey(t *testing.T) {
 			}
 		}
 		order := slices.SortedFunc(maps.Keys(want), func(a, b string) int { return cmp.Or(cmp.Compare(want[a], want[b]), cmp.Compare(a, b)) })
+		bound := r.Int64N(100) - 50
+		q.SetAside(bound)
+		next := slices.IndexFunc(order, func(key string) bool { return want[key] > bound })
+		for _, key := range order[next : next+100] {
+			if q.NextKey() != key || q.NextValue() != want[key] {
+				t.Fatalf("above %d: got %q at %d, want %q at %d", bound, q.NextKey(), q.NextValue(), key, want[key])
+			}
+			delete(want, key)
+			q.Delete(key)
+		}
+		order = slices.Delete(order, next, next+100)
 		for _, key := range order[:len(order)/(1+round%2)] {
 			if q.MinKey() != key || q.MinValue() != want[key] || q.Len() != len(want) {
 				t.Fatalf("got %q at %d of %d keys, want %q at %d of %d", q.MinKey(), q.MinValue(), q.Len(), key, want[key], len(want))

@@ -19,15 +19,16 @@ const (
 type Map struct {
 	blocks []*block // in key order; none is empty
 	len    int
-	epoch  uint32          // number of snapshots taken
-	heap   *Timers[*block] // nil unless the map belongs to a Queue
+	epoch  uint32 // number of snapshots taken
+	queue  *Queue // that the map belongs to, or nil
 }
 
 // block is a sorted run of entries, each a packed key followed by its value.
 type block struct {
 	data  []byte
 	epoch uint32 // a block from an earlier epoch is shared with a snapshot, and never changes
-	least Timer  // smallest value; maintained only for a Queue
+	// The smallest value above the bound of [Queue.SetAside], and the smallest up to it. Only a Queue maintains them.
+	least, leastAside Timer
 }
 
 func entryLen(b []byte) int { return packedLen(b) + valueSize }
@@ -200,8 +201,9 @@ func (m *Map) insertBlock(i int, data []byte) {
 }
 
 func (m *Map) removeBlock(i int) {
-	if m.heap != nil {
-		m.heap.Remove(&m.blocks[i].least)
+	if m.queue != nil {
+		m.queue.heap.Remove(&m.blocks[i].least)
+		m.queue.aside.Remove(&m.blocks[i].leastAside)
 	}
 	m.blocks = slices.Delete(m.blocks, i, i+1)
 }

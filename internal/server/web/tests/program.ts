@@ -6,11 +6,16 @@ export class Program {
   readonly #process: ChildProcess
   readonly #lines: string[] = []
   #heard = () => {}
+  #closed = false
 
   constructor(...args: string[]) {
     const path = process.env.USHER
     if (!path) throw new Error('USHER has to name the program to test: run `make test-web`')
     this.#process = spawn(path, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    this.#process.on('close', () => {
+      this.#closed = true
+      this.#heard()
+    })
     for (const input of [this.#process.stdout!, this.#process.stderr!]) {
       createInterface({ input }).on('line', (line) => {
         this.#lines.push(line)
@@ -26,6 +31,7 @@ export class Program {
         const match = pattern.exec(this.#lines[at++]!)
         if (match) return match[1] ?? match[0]
       }
+      if (this.#closed) throw new Error(`usher ended without printing ${pattern}:\n${this.#lines.slice(-20).join('\n')}`)
       await new Promise<void>((heard) => (this.#heard = heard))
     }
   }

@@ -112,6 +112,10 @@ func TestSchedulesThroughSignInsAndImports(t *testing.T) {
 		"old data before the start": {
 			datedSale + saleMail, "1h u old-view; 2d u tick", "1d u sale deadline (imported); 1d u mail window",
 		},
+		"old data renews the followed membership at night": {
+			"audience: sale\nwhen: {any: [{event: Peek, within: 1d}, {event: View, within: 30d}]}\nlinger: 1d" + saleMail + byDay,
+			"1h u Peek; 26h u old-view; 2d u tick", "1h u sale session_start; 1d9h u mail deadline",
+		},
 		"the start falls into an import": {
 			datedSale + saleMail, "1h u View; 23h59m58s u import-more; 1d1s u import",
 			"1d1s u sale import (imported); 1d1s u mail window",
@@ -231,6 +235,61 @@ func TestTraitsAfterALoneTimezoneAreFirstTraits(t *testing.T) {
 		sc := newLevelScript(t, "{changed: plan, from: {exists: false}, within: 1d}")
 		if got := sc.runIn2027(first + `; 3h traits {"plan":"pro"}`); got != want {
 			t.Errorf("%s: got %q, want %q", first, got, want)
+		}
+	}
+}
+
+func TestACopiedTimezoneIsIgnoredWithoutANote(t *testing.T) {
+	t.Parallel()
+	for inContext, want := range map[string]bool{"Asia/Tokyo": false, "Europe/Paris": true} {
+		p := newUserSet(t, compileYAML(t, 1, datedSale))
+		p.event("u", `{"type":"identify","userId":"u","traits":{"timezone":"UTC"}}`)
+		out := p.event("u", fmt.Sprintf(`{%s"type":"identify","userId":"u","traits":{"timezone":"Asia/Tokyo"},"context":{"timezone":%q}}`, stranger, inContext))
+		if got := out.Ignored != nil; got != want {
+			t.Errorf("%s in the context: got the note %v, want one: %t", inContext, out.Ignored, want)
+		}
+	}
+}
+
+// The order outlives the retention of visitors, and its hours ignore its owner's zone.
+func TestAnEntityAwaitsItsStartAndItsOwnMorning(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.rs = compileYAML(t, 1, `# forget-anonymous 2d
+- {entity: order, id: order_id, events: [Placed], owned: true}
+- {audience: open, scope: order, when: {event: Placed, within: lifetime}, schedule: {start: 2026-01-11, end: 2026-01-11}}
+- {audience: reader, scope: order, when: {audience: open}}
+---
+audience: told
+scope: order
+when: {audience: open}
+schedule: {start: 2026-01-11, announce: true}`+onceOnly+byDay)
+	r.send(`"type":"identify","anonymousId":"a","traits":{"timezone":"Asia/Tokyo"}`)
+	r.send(stranger + `"event":"Placed","anonymousId":"a","properties":{"order_id":"1"}`)
+	r.at += 12 * oneDay
+	var got []string
+	for _, x := range r.step("order:1", rules.Input{Kind: rules.TickInput}).Transitions {
+		got = append(got, describeTransition(&x).head)
+	}
+	const want = "10d +open rule_changed; 10d +reader rule_changed; 10d9h +told deadline; " +
+		"11d -open rule_changed; 11d -reader rule_changed; 11d -told rule_changed"
+	if strings.Join(got, "; ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}
+
+// A replay of a purged log cannot know whether a user entered before the night, or which zone they had.
+func TestHoursAreAGapOfAReplay(t *testing.T) {
+	t.Parallel()
+	for lifecycle, want := range map[string]string{"": "", byDay: "the lifecycle of sale, the hours of sale"} {
+		var got []string
+		for _, gap := range compileYAML(t, 1, datedSale+lifecycle).Gaps("sale") {
+			if strings.HasSuffix(gap.Condition, " of sale") {
+				got = append(got, gap.Condition)
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%q: got the gaps %q, want %q", lifecycle, got, want)
 		}
 	}
 }

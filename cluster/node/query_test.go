@@ -144,6 +144,11 @@ func TestHindsight(t *testing.T) {
 	if h := look("audience: viewers\nwhen: {event: Product Viewed}\n"); h.Entered != 1 || h.People != (recorded.Pair{With: 1}) {
 		t.Errorf("a new one: %+v", h)
 	}
+	for schedule, want := range map[string]int{"{start: 2999-01-01}": 3, "{end: 2020-01-01}": 0} {
+		if got := look(carts + "schedule: " + schedule).People.With; got != want {
+			t.Errorf("with the schedule %s: got %d members, want %d", schedule, got, want)
+		}
+	}
 }
 
 func TestYoungBacktestBeginsWithTheOldestLog(t *testing.T) {

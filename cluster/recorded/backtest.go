@@ -100,11 +100,14 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 	if d.Holdout != nil || len(capsOf(defs)[d.Audience]) > 0 {
 		key = d.Audience // the split depends on it, and caps list it
 	}
-	set, err := r.compile(ctx, 1, closure(activeCopy(d, key), defs, capsOf(defs)))
+	since, until := s.at[0], s.at[pointsMax-1]
+	needed := closure(activeCopy(d, key), defs, capsOf(defs))
+	dropLaterSchedules(needed, until)
+	set, err := r.compile(ctx, 1, needed)
 	if err != nil {
 		return err
 	}
-	re, since, until := &Replay{installation: r, set: set}, s.at[0], s.at[pointsMax-1]
+	re := &Replay{installation: r, set: set}
 	if err := re.prepare(ctx, p, p+1, since-int64(set.Recency(key))); err != nil {
 		return err
 	}
@@ -139,6 +142,18 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 		}
 	}
 	return s.advance(run, until+1)
+}
+
+// dropLaterSchedules replaces the definitions that start after an instant with copies that have no schedule. The
+// backtest of next week's sale then shows whom its rule would have admitted, instead of nobody.
+func dropLaterSchedules(defs []audience.Versioned, until int64) {
+	for i, d := range defs {
+		if start, _ := d.Schedule.Bounds(); start > until {
+			clone := *d.Definition
+			clone.Schedule = nil
+			defs[i].Definition = &clone
+		}
+	}
 }
 
 // completeSince returns the time from which a log lacks nothing. If it was never purged, that is the start of the

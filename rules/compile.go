@@ -142,6 +142,7 @@ func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.
 	c.decideCaps()
 	c.linkDecisions()
 	c.linkLimits()
+	c.findScheduledClocks()
 	if len(c.refused) > 0 {
 		return nil, c.refused.Sorted()
 	}

@@ -63,6 +63,8 @@ type RuleSet struct {
 	heldOutOf    *membership.AudienceKey // see HoldingOut
 
 	constantDates []condIndex // see [attributeLeaf.datedWithoutHistory]
+	// scheduledClocks are the audiences that depend on both a schedule and a time condition, except announcements.
+	scheduledClocks []decisionIndex
 }
 
 // Revision returns the revision the set was compiled as.

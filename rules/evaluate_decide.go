@@ -379,7 +379,7 @@ func (e *Evaluator) isMember(d decisionIndex) bool {
 func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
 	dec, next := &e.set.decisions[d], e.lifecycleChanges(d)
 	switch {
-	case dec.start == 0 && dec.end == membership.Never:
+	case !dec.hasSchedule():
 		return next
 	case e.record(d).member:
 		return min(next, max(dec.end, e.now)) // a deferred exit is overdue

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -50,6 +51,8 @@ func (c *compiler) requireTiming(at audience.Place, key string) {
 	}
 }
 
+func (d *decision) hasSchedule() bool { return d.start != 0 || d.end != membership.Never }
+
 // runsAt reports whether an instant is within an audience's schedule, or the audience has none.
 func (d *decision) runsAt(at int64) bool { return d.start <= at && at < d.end }
 
@@ -63,10 +66,12 @@ func (e *Evaluator) nextOpening(dec *decision, at int64) int64 {
 
 // readsScheduled reports whether a decision refers to one that a schedule has changed in this evaluation.
 func (e *Evaluator) readsScheduled(dec *decision) bool {
-	return len(e.waits.scheduled) > 0 && slices.ContainsFunc(dec.leaves, func(c condIndex) bool {
-		l, refers := e.set.conds[c].leaf.(referenceLeaf)
-		return refers && slices.Contains(e.waits.scheduled, l.target())
-	})
+	return len(e.waits.scheduled) > 0 && slices.ContainsFunc(dec.leaves, e.refersToScheduled)
+}
+
+func (e *Evaluator) refersToScheduled(c condIndex) bool {
+	l, refers := e.set.conds[c].leaf.(referenceLeaf)
+	return refers && slices.Contains(e.waits.scheduled, l.target())
 }
 
 // markScheduled updates a record's mark once the result of its rule is known.
@@ -112,4 +117,52 @@ func (r *membershipState) joinScheduled(theirs *membershipState) {
 	if theirs.bySchedule && !r.member && r.raw == theirs.raw {
 		r.bySchedule = true
 	}
+}
+
+// findScheduledClocks fills in [RuleSet.scheduledClocks].
+func (c *compiler) findScheduledClocks() {
+	rs := c.rs
+	scheduled := make([]bool, len(rs.decisions))
+	for i := range rs.decisions { // targets follow their decision
+		d, dec := decisionIndex(i), &rs.decisions[i]
+		if !scheduled[d] && !dec.hasSchedule() {
+			continue
+		}
+		for _, target := range dec.targets {
+			scheduled[target] = true
+		}
+		if dec.audience.Definition != nil && !dec.announces && rs.readsClock(d, map[decisionIndex]bool{}) {
+			rs.scheduledClocks = append(rs.scheduledClocks, d)
+		}
+	}
+}
+
+// beginClockWaits covers the wait that a mark cannot, because the rule is still false. With all: [sale, daytime], a
+// start at midnight would otherwise fire everybody's trigger in the morning.
+func (e *Evaluator) beginClockWaits() {
+	for _, d := range e.set.scheduledClocks {
+		dec, rec := &e.set.decisions[d], e.record(d)
+		early := e.now < dec.start
+		if !early && len(e.waits.scheduled) == 0 {
+			continue
+		}
+		if dec.scope != e.scope || rec.member || rec.waitCause != OwnWait {
+			continue
+		}
+		if o := e.outlookOf(d, true); o != outlookFalse && (early || e.unscheduledOutlook(d) < o) {
+			e.setWaitCause(d, RuleChangeWait)
+		}
+	}
+}
+
+// unscheduledOutlook returns the outlook that a decision would have without this evaluation's scheduled transitions.
+// Announcements keep their real outlooks, which the caller has just computed: they pass on no silence.
+func (e *Evaluator) unscheduledOutlook(d decisionIndex) outlook {
+	w := &e.waits
+	maps.DeleteFunc(w.outlooks, func(key outlookKey, _ outlook) bool { return !e.set.decisions[key.decision].announces })
+	w.unscheduled = true
+	o := e.outlookOf(d, true)
+	w.unscheduled = false
+	clear(w.outlooks)
+	return o
 }

@@ -17,6 +17,7 @@ func (e *Evaluator) resetStep() {
 	e.waits.cause = OwnWait
 	e.waits.direct = false
 	e.waits.near = false
+	e.waits.unscheduled = false
 	e.waits.expected = e.waits.expected[:0]
 	e.waits.scheduled = e.waits.scheduled[:0]
 	clear(e.waits.restoring)

@@ -56,7 +56,8 @@ type waitTracker struct {
 	expected []decisionIndex // see [Evaluator.noteExpected]
 	near     bool            // during [Evaluator.nearOutlook]
 
-	scheduled []decisionIndex // those that a schedule has changed in this evaluation
+	scheduled   []decisionIndex // those that a schedule has changed in this evaluation
+	unscheduled bool            // during [Evaluator.unscheduledOutlook]
 
 	outlooks map[outlookKey]outlook
 	visited  map[decisionIndex]bool
@@ -159,6 +160,7 @@ func (e *Evaluator) trackWaits() {
 			}
 		}
 	}
+	e.beginClockWaits()
 	e.endClockWaits()
 	e.endInterruptions()
 	w.cause, w.direct = OwnWait, false
@@ -171,21 +173,21 @@ func (e *Evaluator) trackWaits() {
 func (e *Evaluator) endClockWaits() {
 	for i := range e.changes {
 		c := &e.changes[i]
-		if c.Kind == membership.Entered && e.record(c.decision).waitCause != OwnWait && e.readsClock(c.decision, map[decisionIndex]bool{}) {
+		if c.Kind == membership.Entered && e.record(c.decision).waitCause != OwnWait && e.set.readsClock(c.decision, map[decisionIndex]bool{}) {
 			e.setWaitCause(c.decision, OwnWait)
 		}
 	}
 }
 
 // readsClock reports whether a decision that is not yet seen, or one that it refers to, has a time condition.
-func (e *Evaluator) readsClock(d decisionIndex, seen map[decisionIndex]bool) bool {
+func (rs *RuleSet) readsClock(d decisionIndex, seen map[decisionIndex]bool) bool {
 	if seen[d] {
 		return false
 	}
 	seen[d] = true
-	return slices.ContainsFunc(e.set.decisions[d].leaves, func(c condIndex) bool {
-		l, refers := e.set.conds[c].leaf.(referenceLeaf)
-		return e.set.conds[c].readsClock || refers && e.readsClock(l.target(), seen)
+	return slices.ContainsFunc(rs.decisions[d].leaves, func(c condIndex) bool {
+		l, refers := rs.conds[c].leaf.(referenceLeaf)
+		return rs.conds[c].readsClock || (refers && rs.readsClock(l.target(), seen))
 	})
 }
 
@@ -295,6 +297,9 @@ func (n *node) outlook(e *Evaluator, wanted bool) outlook {
 func (e *Evaluator) leafOutlook(c condIndex, wanted bool) outlook {
 	if e.waits.near && e.set.conds[c].hasZone() {
 		return e.nearLeafOutlook(c)
+	}
+	if e.waits.unscheduled && e.refersToScheduled(c) {
+		return certain(!e.holds(c))
 	}
 	if l, ok := e.set.conds[c].leaf.(waitingLeaf); ok {
 		return l.outlook(e, c, wanted)

@@ -483,6 +483,9 @@ components:
         name:
           description: The display name.
           type: string
+        schedule:
+          $ref: "#/components/schemas/ScheduleStatus"
+          description: The dates of an audience, within those of the one that it follows.
         status:
           description: Absent for a resource.
           enum:
@@ -548,7 +551,7 @@ components:
       additionalProperties: false
       properties:
         addressed:
-          description: As YAML, the stored audiences of addresses that the files lack.
+          description: As YAML, the stored audiences of addresses and announcements that the files lack.
           type: string
         addresses:
           description: The required addresses of the changed audiences and destinations.
@@ -558,6 +561,16 @@ components:
         ahead:
           description: The change only pauses or deletes, and takes effect before a running backfill ends.
           type: boolean
+        announcements:
+          description: The future announcements that the change creates or affects.
+          items:
+            $ref: "#/components/schemas/ControlAnnouncement"
+          type: array
+        campaignHours:
+          description: The affected campaigns whose channel has send_during, or loses it.
+          items:
+            $ref: "#/components/schemas/ControlCampaignHours"
+          type: array
         cancels:
           description: The change only undoes edits that are still being backfilled.
           type: boolean
@@ -1073,6 +1086,16 @@ components:
         active:
           description: Every partition has activated the revision. False unless wait was requested.
           type: boolean
+        announcements:
+          description: The future announcements that the change creates or affects.
+          items:
+            $ref: "#/components/schemas/ControlAnnouncement"
+          type: array
+        campaignHours:
+          description: The affected campaigns whose channel has send_during, or loses it.
+          items:
+            $ref: "#/components/schemas/ControlCampaignHours"
+          type: array
         changed:
           description: Something was changed. False after a dry run.
           type: boolean
@@ -1296,6 +1319,34 @@ components:
       required:
         - traits
       type: object
+    ControlAnnouncement:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        end:
+          description: The first instant without members, in Unix milliseconds. Absent without an end.
+          format: int64
+          type: integer
+        senders:
+          description: The triggers that read the audience, or one that refers to it.
+          items:
+            $ref: "#/components/schemas/ControlSender"
+          type: array
+        start:
+          description: In Unix milliseconds. Absent without a start.
+          format: int64
+          type: integer
+        tz:
+          description: The time zone in which the dates were written.
+          examples:
+            - Europe/Paris
+          type: string
+      required:
+        - audience
+        - senders
+        - tz
+      type: object
     ControlAuditRecord:
       additionalProperties: false
       properties:
@@ -1341,6 +1392,31 @@ components:
         - actor
         - action
       type: object
+    ControlCampaignHours:
+      additionalProperties: false
+      properties:
+        advice:
+          description: With copy, make the audience's enter_during equal the channel's send_during. The other values say why not.
+          enum:
+            - copy
+            - same
+            - own
+            - shared
+            - entity
+            - short
+          type: string
+        audience:
+          type: string
+        channel:
+          type: string
+        destination:
+          type: string
+      required:
+        - channel
+        - destination
+        - audience
+        - advice
+      type: object
     ControlItem:
       additionalProperties: false
       properties:
@@ -1380,6 +1456,23 @@ components:
         reset:
           description: Start from the default list.
           type: boolean
+      type: object
+    ControlSender:
+      additionalProperties: false
+      properties:
+        capacity:
+          description: About how many messages its rate and hours allow before max_age or the end. Absent without a limit.
+          format: int64
+          type: integer
+        channel:
+          type: string
+        destination:
+          type: string
+        remedy:
+          description: How to raise the capacity.
+          type: string
+      required:
+        - destination
       type: object
     ControlTrigger:
       additionalProperties: false
@@ -1617,6 +1710,9 @@ components:
         name:
           description: The display name.
           type: string
+        schedule:
+          $ref: "#/components/schemas/ScheduleStatus"
+          description: The dates of an audience, within those of the one that it follows.
         scope:
           description: The entity to which an audience or attribute applies. Absent for users.
           type: string
@@ -4539,6 +4635,10 @@ components:
           items:
             $ref: "#/components/schemas/RecordedMover"
           type: array
+        recipients:
+          items:
+            $ref: "#/components/schemas/RecordedRecipients"
+          type: array
         rough:
           type: boolean
         sampled:
@@ -4685,6 +4785,9 @@ components:
         members:
           format: int64
           type: integer
+        return:
+          format: int64
+          type: integer
       required:
         - members
         - enter
@@ -4712,6 +4815,23 @@ components:
       required:
         - without
         - with
+      type: object
+    RecordedRecipients:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        people:
+          format: int64
+          type: integer
+        withoutZone:
+          format: int64
+          type: integer
+        zone:
+          type: string
+      required:
+        - audience
+        - people
       type: object
     RecordedSends:
       additionalProperties: false
@@ -4848,6 +4968,37 @@ components:
         - user
         - at
         - rank
+      type: object
+    ScheduleStatus:
+      additionalProperties: false
+      properties:
+        announce:
+          type: boolean
+        end:
+          description: The first instant without members, in Unix milliseconds. Absent without an end.
+          format: int64
+          type: integer
+        missedStart:
+          description: The announcement was not active everywhere at its start. Only a request for one definition reports it.
+          type: boolean
+        start:
+          description: In Unix milliseconds. Absent without a start.
+          format: int64
+          type: integer
+        state:
+          enum:
+            - scheduled
+            - running
+            - ended
+          type: string
+        tz:
+          description: The time zone in which the dates were written.
+          examples:
+            - Europe/Paris
+          type: string
+      required:
+        - state
+        - tz
       type: object
     SecretInfo:
       additionalProperties: false
@@ -5119,6 +5270,9 @@ components:
           format: int64
           minimum: 0
           type: integer
+        schedule:
+          $ref: "#/components/schemas/ScheduleStatus"
+          description: The dates of an audience, within those of the one that it follows.
         text:
           description: As it was written, with comments; generated YAML if that was not kept.
           type: string
@@ -5587,6 +5741,16 @@ components:
           description: The carried fields from which the destinations concerned take addresses.
           items:
             $ref: "#/components/schemas/ControlAddress"
+          type: array
+        announcements:
+          description: The future announcements that the change creates or affects.
+          items:
+            $ref: "#/components/schemas/ControlAnnouncement"
+          type: array
+        campaignHours:
+          description: The affected campaigns whose channel has send_during, or loses it.
+          items:
+            $ref: "#/components/schemas/ControlCampaignHours"
           type: array
         findings:
           items:

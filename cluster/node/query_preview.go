@@ -122,7 +122,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		}
 		f.draft, f.spread = r.Draft, spread
 	}
-	if f.preview.Reachable, err = s.reachable(ctx, r.Channel); err != nil {
+	if err := s.setChannel(ctx, f.preview, r.Channel); err != nil {
 		return nil, err
 	}
 	if r.Estimate {

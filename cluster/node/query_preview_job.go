@@ -170,7 +170,7 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJo
 	if err != nil {
 		return err
 	}
-	if preview.Reachable, err = s.reachable(ctx, r.Channel); err != nil {
+	if err := s.setChannel(ctx, preview, r.Channel); err != nil {
 		return err
 	}
 	var limit time.Duration

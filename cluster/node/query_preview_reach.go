@@ -5,24 +5,26 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// reachable returns a test of whether a channel can use a user's address, or nil without a channel.
-func (s *services) reachable(ctx context.Context, channel string) (func(*session.Session, int64) bool, error) {
+// setChannel tells a preview which addresses a channel can use, and its hours. The name may be empty.
+func (s *services) setChannel(ctx context.Context, preview *recorded.Preview, channel string) error {
 	if channel == "" {
-		return nil, nil
+		return nil
 	}
 	policy, err := s.channelPolicy(ctx, channel)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return func(user *session.Session, now int64) bool {
+	preview.Reachable = func(user *session.Session, now int64) bool {
 		_, usable := policy.Usable(user.UserTraits(now).Trusted(policy.Address.Trait))
 		return usable
-	}, nil
+	}
+	return nil
 }
 
 // channelPolicy returns whom a stored channel may reach, and how often.

@@ -27,10 +27,13 @@ import (
 type Preview struct {
 	// Reachable, if set, makes [Forecast.Missing] also count the members for whom it is false at an instant.
 	Reachable func(user *session.Session, now int64) bool
+	// Hours, if set, are a channel's. They replace each draft's enter_during in [Forecast.Recipients].
+	Hours *audience.TimeOfDay
 
 	installation *Installation
 	history      *History
 	drafts       []*audience.Definition
+	definitions  []audience.Versioned // of next
 	next         *rules.RuleSet
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
@@ -48,6 +51,12 @@ type Preview struct {
 	// The state of the partition that is being counted.
 	forecast *Forecast
 	changing bool
+	exits    map[exit]bool // that the drafts cause
+}
+
+type exit struct {
+	user     membership.UserKey
+	audience membership.AudienceKey
 }
 
 // Preview compiles the rule set that would result from applying drafts. With prune, all other audiences would
@@ -83,7 +92,8 @@ func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Defini
 	if prune {
 		kept = nil
 	}
-	v.next, err = r.compile(ctx, h.Newest+1, withDrafts(kept, slices.Concat(probes, drafts)))
+	v.definitions = withDrafts(kept, slices.Concat(probes, drafts))
+	v.next, err = r.compile(ctx, h.Newest+1, v.definitions)
 	if err != nil {
 		return nil, err
 	}
@@ -214,16 +224,17 @@ func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
 	if err := v.countDiscarded(ctx, r); err != nil {
 		return err
 	}
-	v.changing = true
+	v.changing, v.exits = true, make(map[exit]bool)
 	if err := v.replace(r, v.next); err != nil {
 		return err
 	}
 	r.run.Sessions(func(s *session.Session) { v.countDelayed(s, waited[s.Key()]) })
+	v.changing, v.exits = false, nil
 	v.countMissing(r.run)
 	if v.spread != nil {
 		v.forecast.Spread = v.spread.of(r.run, v.forecast.At)
 	}
-	return nil
+	return v.countRecipients(ctx, r)
 }
 
 func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
@@ -320,6 +331,7 @@ func (v *Preview) countTransition(t *membership.Published) {
 		f.of(t.Audience).Enter++
 	} else {
 		f.of(t.Audience).Leave++
+		v.exits[exit{t.Key, t.Audience}] = true
 	}
 }
 
@@ -328,6 +340,10 @@ func (v *Preview) countDelayed(s *session.Session, waited []membership.AudienceK
 	f := v.forecast
 	for _, key := range s.DelayedEntries() {
 		if slices.Contains(waited, key) {
+			continue
+		}
+		if v.exits[exit{s.Key(), key}] {
+			f.of(key).Return++
 			continue
 		}
 		f.of(key).Enter++

@@ -24,7 +24,7 @@ func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition,
 	}
 	needsMembers := slices.ContainsFunc(v.drafts, func(d *audience.Definition) bool {
 		stored := v.history.current[d.Audience]
-		return stored != nil && (len(d.Carry) > 0 || stored.Digest() != d.Digest())
+		return stored != nil && (len(d.Carry) > 0 || v.hasRecipients(d) || stored.Digest() != d.Digest())
 	})
 	if !needsMembers && rules.ScopeOf(newest, v.next).Dormant {
 		v.dormant = rules.NewReplay(newest, v.next)

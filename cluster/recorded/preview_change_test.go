@@ -105,3 +105,15 @@ func TestEstimateCountsAShortWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberWhoMustWaitAgainIsCountedOnce(t *testing.T) {
+	t.Parallel()
+	v, err := storedViewers(t).Preview(t.Context(), parsed(t, "{audience: viewers, when: {held: {event: Viewed, within: lifetime}, for: 1d}}"), false)
+	testutil.Must(t, err)
+	f, err := v.Count(t.Context(), 0)
+	testutil.Must(t, err)
+	got := f.Moves("viewers")
+	if want := (recorded.Moves{Members: got.Members, Leave: got.Members, Return: got.Members}); got != want || got.Members == 0 {
+		t.Errorf("got %+v, want %+v with some members", got, want)
+	}
+}

@@ -31,6 +31,8 @@ type Forecast struct {
 	People []Mover `json:"people"`
 	// Missing has the carried fields of the drafts for which some members have no value.
 	Missing []Missing `json:"missing,omitempty"`
+	// Recipients has each draft that announces or has enter_during and, for a channel, every drafted audience.
+	Recipients []Recipients `json:"recipients,omitempty"`
 	// Discards has the conditions whose history the change discards for some users, by their id in hexadecimal.
 	Discards map[string]Discarded `json:"discards,omitempty"`
 	// Large counts the users who were omitted because their snapshot was replaced while its parts were read.
@@ -58,6 +60,8 @@ type Moves struct {
 	Leave   int `json:"leave"`
 	// Delayed is the part of Enter that must wait first, as for hold_for, and may drop out meanwhile.
 	Delayed int `json:"delayed,omitempty"`
+	// Return is the part of Leave that may enter again after such a wait. Enter does not include it.
+	Return int `json:"return,omitempty"`
 }
 
 // Mover is a user who would enter or leave.
@@ -91,6 +95,10 @@ func (f *Forecast) scale(by float64) {
 	all := func(n int) int { return int(math.Round(by * float64(n))) }
 	for _, m := range f.Audiences {
 		m.Members, m.Enter, m.Leave, m.Delayed = all(m.Members), all(m.Enter), all(m.Leave), all(m.Delayed)
+		m.Return = all(m.Return)
+	}
+	for i, r := range f.Recipients {
+		f.Recipients[i].People, f.Recipients[i].WithoutZone = all(r.People), all(r.WithoutZone)
 	}
 	for i, m := range f.Missing {
 		f.Missing[i].Members, f.Missing[i].Public = all(m.Members), all(m.Public)
@@ -127,6 +135,10 @@ func (f *Forecast) Add(other *Forecast) {
 		all := f.of(key)
 		all.Members, all.Enter, all.Leave = all.Members+m.Members, all.Enter+m.Enter, all.Leave+m.Leave
 		all.Delayed += m.Delayed
+		all.Return += m.Return
+	}
+	for _, r := range other.Recipients {
+		f.addRecipients(r)
 	}
 	for _, m := range other.Missing {
 		f.addMissing(m)

@@ -3,8 +3,10 @@ package recorded
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/level"
@@ -126,6 +128,40 @@ func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 		return nil, err
 	}
 	return h.At(ctx, revision)
+}
+
+// RevisionsAt returns the distinct revisions that the logs had at a past instant, in Unix milliseconds. A log that has
+// been purged beyond that instant gives its oldest known revision.
+func (r *Installation) RevisionsAt(ctx context.Context, at int64) (revisions []uint64, err error) {
+	for p := range r.Settings.Partitions {
+		revision, err := r.revisionAt(ctx, p, at)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(revisions, revision) {
+			revisions = append(revisions, revision)
+		}
+	}
+	return revisions, nil
+}
+
+func (r *Installation) revisionAt(ctx context.Context, p int, at int64) (revision uint64, err error) {
+	last, err := r.lastOf(ctx, p, subject.KindRules)
+	if err != nil {
+		return 0, err
+	}
+	if last == nil {
+		checkpoint, err := r.checkpoint(ctx, p)
+		return checkpoint.Revision, err
+	}
+	if last.Time.UnixMilli() < at {
+		return partition.DecodeRules(last.Data)
+	}
+	err = r.ofKinds(p, subject.KindRules).Read(ctx, at, func(m *replay.Message) error {
+		revision, _ = partition.RevisionBefore(m.Body)
+		return ErrEnough
+	})
+	return revision, err
 }
 
 // Run returns a dry run for a partition's log, with the rules that were active at its start.

@@ -71,11 +71,17 @@ otherwise only warns. So it does if an edit discards earlier history or pending
 waits, which it counts, or imported events, whose import it names, and if it
 drops a destination's pending transitions or dead letters, which it counts.
 
+Before it stores an announcement, apply says about how many people qualify, and
+which destinations will send. It asks on a terminal, and otherwise only warns.
+It refuses a new start that has passed, and reports one that passes during the
+backfill.
+
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
 installation's first audiences. delayed, if present, is the part of enter that
-must wait first. Lines for anything but an audience have kind and name in place
-of audience. estimated is true if the counts are estimates.
+must wait first, and return the part of leave that may come back after a wait.
+Lines for anything but an audience have kind and name in place of audience.
+estimated is true if the counts are estimates.
 
 Likely mistakes are reported as warnings, as by usher validate, including
 conditions that no recent event satisfies. apply also runs the tests in the
@@ -168,7 +174,11 @@ func reportApplied(ctx context.Context, r *applyReview, plan *admin.Plan) error 
 		r.term.say("dry run: nothing was changed")
 		return nil
 	}
-	return awaitRevision(ctx, r.term, r.in, plan.Stored(), r.flags.wait.of(plan))
+	err := awaitRevision(ctx, r.term, r.in, plan.Stored(), r.flags.wait.of(plan))
+	if ctx.Err() == nil {
+		sayMissedStarts(ctx, r.term, r.in, plan)
+	}
+	return err
 }
 
 // applyReview shows a plan's effect, and asks for confirmation before a risky plan is stored.
@@ -209,7 +219,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		concerns = append(concerns, "the lift result of "+listed(ended)+" would be discarded")
 	}
 	if !r.flags.count {
-		r.reviewDestinations(ctx, plan)
+		concerns = append(concerns, r.reviewDestinations(ctx, plan)...)
 		return r.ask(ctx, append(concerns, r.reviewDiscards(plan)...))
 	}
 	if newer := plan.Concurrent[r.concurrent:]; len(newer) > 0 {
@@ -224,7 +234,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		return err
 	}
 	concerns = append(concerns, r.reviewDiscards(plan)...)
-	r.reviewDestinations(ctx, plan)
+	concerns = append(concerns, r.reviewDestinations(ctx, plan)...)
 	return r.ask(ctx, append(concerns, exitConcerns(plan, r.forecast, emptying)...))
 }
 
@@ -330,6 +340,7 @@ type changeLine struct {
 	Enter   *int `json:"enter"`
 	Leave   *int `json:"leave"`
 	Delayed int  `json:"delayed,omitempty"` // the part of Enter that must wait first
+	Return  int  `json:"return,omitempty"`  // the part of Leave that may enter again after a wait
 	// Estimated is set if the counts come from a sample.
 	Estimated bool `json:"estimated,omitempty"`
 }
@@ -345,6 +356,7 @@ func newChangeLine(item control.Item, revision uint64, counted *recorded.Forecas
 		line.Estimated = counted.Rough
 		f := counted.Moves(membership.AudienceKey(item.Name))
 		line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
+		line.Return = f.Return
 	}
 	return line
 }

@@ -11,29 +11,40 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// reviewDestinations warns of destinations that disagree with their audiences, and says how
-// many members lack an address. Its failure does not prevent the change.
-func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) {
+// reviewDestinations warns of destinations that disagree with their audiences, and says how many members lack an
+// address or get an announcement. It returns the reasons to ask. Its failure does not prevent the change.
+func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) (concerns []string) {
 	if plan.FitError != "" {
 		r.term.say("cannot compare the destinations with their audiences: %s", plan.FitError)
-		return
+		return nil
 	}
 	sayPlanWarnings(r.term, plan.FitWarnings)
-	for _, t := range plan.Triggers {
-		if r.forecast != nil && r.forecast.Moves(t.Audience).Enter > 0 {
-			r.term.say("warning: the trigger %s will skip the %d who enter %s with this change, even if their message was still ahead",
-				t.Destination, r.forecast.Moves(t.Audience).Enter, t.Audience)
+	if r.forecast != nil {
+		r.saySkipped(plan.Triggers)
+	}
+	var counted *recorded.Forecast
+	hasAddresses := len(plan.Addresses) > 0 && plan.Revision > 0
+	if r.flags.count && (hasAddresses || len(plan.Announcements) > 0) {
+		if forecast, err := r.previewAddressed(ctx, plan); err != nil {
+			r.term.say("cannot count the recipients: %v", err)
+		} else {
+			counted = forecast
+			r.sayMissingAddresses(plan.Addresses, forecast)
 		}
 	}
-	addresses := plan.Addresses
-	if !r.flags.count || len(addresses) == 0 || plan.Revision == 0 {
-		return
+	return reviewAnnouncements(r.term, plan.Announcements, counted)
+}
+
+func (r *applyReview) saySkipped(triggers []control.Trigger) {
+	for _, t := range triggers {
+		if m := r.forecast.Moves(t.Audience); m.Enter+m.Return > 0 {
+			r.term.say("warning: the trigger %s will skip the %d who enter %s with this change, even if their message was still ahead",
+				t.Destination, m.Enter+m.Return, t.Audience)
+		}
 	}
-	forecast, err := r.previewAddressed(ctx, plan)
-	if err != nil {
-		r.term.say("cannot count the members without an address: %v", err)
-		return
-	}
+}
+
+func (r *applyReview) sayMissingAddresses(addresses []control.Address, forecast *recorded.Forecast) {
 	for i, a := range addresses {
 		if slices.ContainsFunc(addresses[:i], func(b control.Address) bool {
 			return b.Destination == a.Destination && b.Audience == a.Audience && b.Carried == a.Carried
@@ -48,8 +59,8 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) 
 	}
 }
 
-// previewAddressed returns a preview that covers the audiences of the plan's addresses. A preview counts empty
-// fields only in the audiences that it is given.
+// previewAddressed returns a preview that covers the audiences of the plan's addresses and announcements. A preview
+// counts empty fields and recipients only in the audiences that it is given.
 func (r *applyReview) previewAddressed(ctx context.Context, plan *admin.Plan) (*recorded.Forecast, error) {
 	if plan.Addressed == "" && r.forecast != nil {
 		return r.forecast, nil

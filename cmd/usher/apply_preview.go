@@ -155,6 +155,9 @@ func formatMoves(m recorded.Moves) string {
 	if m.Delayed > 0 {
 		delayed = fmt.Sprintf("; %d of the entries follow after a wait, if the users still qualify", m.Delayed)
 	}
+	if m.Return > 0 {
+		delayed += fmt.Sprintf("; %d of those who leave may return after a wait", m.Return)
+	}
 	return fmt.Sprintf("%s; %d enter, %d leave%s", count(m.Members, "member"), m.Enter, m.Leave, delayed)
 }
 

@@ -162,7 +162,7 @@ func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan 
 			continue
 		}
 		cfg, err := presets.Parse(doc.Place.File, doc.Spec.JSON)
-		if err != nil || destination.Notice(&cfg) == "" {
+		if err != nil || destination.Notice(&cfg) == "" || sendsAnnouncement(plan, doc.Name) {
 			continue
 		}
 		mirrors := cfg.Mode != preset.Trigger

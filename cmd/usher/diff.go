@@ -108,7 +108,7 @@ func printDifference(term *terminal, item control.Item, fields []admin.Field, li
 	if line.Members == nil {
 		term.print("%s %s", changeSign(item.Change), item.Ref())
 	} else {
-		moves := recorded.Moves{Members: *line.Members, Enter: *line.Enter, Leave: *line.Leave, Delayed: line.Delayed}
+		moves := recorded.Moves{Members: *line.Members, Enter: *line.Enter, Leave: *line.Leave, Delayed: line.Delayed, Return: line.Return}
 		term.print("%s %s: %s", changeSign(item.Change), item.Ref(), formatMoves(moves))
 	}
 	for _, f := range fields {

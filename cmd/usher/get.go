@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -23,7 +24,8 @@ func newGet(term *terminal) *cobra.Command {
 		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME | cap:NAME]",
 		Short: "List or show the active definitions",
 		Long: `List the active audiences, or show one. The list also names audiences that have
-had no entry for a day. -o yaml and -o json print definitions that apply can
+had no entry for a day. One with a schedule has its dates, and outside them the
+status scheduled or ended. -o yaml and -o json print definitions that apply can
 read, with defaults written out and without comments. They include the stored
 destinations and syncs; name one as destination/NAME or sync/NAME.`,
 		Example: `  usher get
@@ -67,6 +69,7 @@ func get(ctx context.Context, term *terminal, in admin.Installation, query *admi
 	} else if err := printDocuments(term, listing.Documents, query.Format); err != nil {
 		return err
 	}
+	sayMissedStart(term, listing)
 	sayHistoryUnknown(term, listing.HistoryError)
 	sayGaps(term, listing.Incomplete)
 	return nil
@@ -106,7 +109,14 @@ func printTable(ctx context.Context, term *terminal, in admin.Installation, list
 		if c, known := counts.Audiences[membership.AudienceKey(d.Key)]; known && d.Status != admin.Shadow { // a shadow audience's members are not published
 			members = strconv.Itoa(c.Members)
 		}
-		term.print("%-*s %-8d %-8s %8s  %s", audienceWidth, d.Key, d.Version, d.Status, members, d.Name)
+		status, name := d.Status, d.Name
+		if status == admin.Active && !d.Schedule.Is(schedule.Running) {
+			status = d.Schedule.State
+		}
+		if d.Schedule != nil {
+			name = strings.TrimSpace(name + " (" + d.Schedule.Text() + ")")
+		}
+		term.print("%-*s %-8d %-9s %7s  %s", audienceWidth, d.Key, d.Version, status, members, name)
 	}
 	if sizes, err := in.Sizes(ctx); err == nil {
 		printQuiet(term, listing.Documents, sizes.Quiet)
@@ -116,7 +126,7 @@ func printTable(ctx context.Context, term *terminal, in admin.Installation, list
 // printQuiet names the audiences that once had entries, but have had none for a day.
 func printQuiet(term *terminal, documents []admin.Document, quiet map[membership.AudienceKey]int64) {
 	for _, d := range documents {
-		if at, is := quiet[membership.AudienceKey(d.Key)]; is && d.Status == admin.Active {
+		if at, is := quiet[membership.AudienceKey(d.Key)]; is && d.Status == admin.Active && d.Schedule.Is(schedule.Running) {
 			term.say("no user has entered %s since %s", d.Key, instant(at))
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
@@ -323,6 +325,23 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 		term.say("stored secrets need the original key: put %s in the data directory, or pass `usher serve --secrets-key-file` or USHER_SECRETS_KEY", secret.KeyFile)
 	}
 	reportPaused(ctx, term, conn)
+	reportAnnouncements(ctx, term, conn)
+}
+
+// reportAnnouncements names the running announcements, whose entries since the backup happen again. An ended one
+// has no members to send to, and a future one has sent nothing.
+func reportAnnouncements(ctx context.Context, term *terminal, conn *bus.Conn) {
+	_, definitions, err := conn.Definitions().Current(ctx)
+	if err != nil { // a backup that needs a migration has no announcements
+		return
+	}
+	schedules := control.New(conn, control.Config{}).Schedules(definitions)
+	for _, d := range definitions {
+		if s := schedules[d.Audience]; d.Announces() && s.Is(schedule.Running) {
+			term.say("warning: the announcement %s started at %s, and `resume` would send it again to all who got it since the backup\n"+
+				"  continue its triggers with `usher destinations skip NAME`, once its members have entered again", d.Audience, s.Format(s.Start))
+		}
+	}
 }
 
 // assumedLag is how far behind a forwarder is taken to have been, if a backup lacks its position.

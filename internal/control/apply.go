@@ -82,6 +82,9 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 			return nil, err
 		}
 		plan.Concurrent = concurrent
+		if err := s.checkStarts(ctx, actor, plan); err != nil {
+			return nil, err
+		}
 		if err := s.confirm(ctx, r, plan); err != nil {
 			return nil, err
 		}
@@ -147,6 +150,9 @@ func (s *Service) changedSince(ctx context.Context, plan *Plan) ([]Item, error) 
 func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Plan) error {
 	// Confirmation may have taken long, and an outdated plan should not begin to be stored.
 	if err := s.checkCurrent(ctx, plan); err != nil {
+		return err
+	}
+	if err := s.checkStarts(ctx, actor, plan); err != nil {
 		return err
 	}
 	var err error

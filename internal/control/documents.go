@@ -181,6 +181,7 @@ func (d *Documents) withExcerpts(found audience.Diagnostics) audience.Diagnostic
 // Warnings returns likely mistakes, for sessions that end after idle.
 func (d *Documents) Warnings(idle audience.Millis) audience.Diagnostics {
 	found := slices.Concat(rules.Judge(d.Definitions, idle), d.EmptyFiles(), d.fitWarnings(), d.consentWarnings(), d.deferredFindings())
+	found = append(found, d.TimingWarnings(idle)...)
 	for _, doc := range d.Resources {
 		found = append(found, doc.Spec.Warnings...)
 	}

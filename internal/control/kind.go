@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,6 +40,9 @@ type Kind struct {
 	ReloadEffect func(before, after []byte) (effect string, whole bool)
 	// EditWarning, if set, says which part of a change has no effect, or returns the empty string.
 	EditWarning func(Edit) string
+	// Delivery is set for destinations. It reads a stored document and its channel's, if any, and returns nil if they
+	// are invalid.
+	Delivery func(document, channel []byte) *schedule.Delivery
 	// Supplied, if set, returns the names of the traits that the stored resources have set, by scope.
 	Supplied func(context.Context, *bus.Conn) (map[string][]string, error)
 	// AwaitWidened, if set, returns when a stored resource that read one audience reads all of them. See [Reach].

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -43,6 +44,7 @@ type Address struct {
 // Review is the fit of the resources that a change concerns.
 type Review struct {
 	Fit
+	Timing
 	// Definitions are those after the change. They are nil if there was nothing to compare.
 	Definitions Definitions
 }
@@ -66,10 +68,12 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	}
 	notes = slices.Concat(notes, lost, copies, s.editFindings(plan), ResubscribeWarnings(d.Definitions...))
 	notes = append(notes, FirstValueNotes(d.changedBy(plan))...)
+	timing, mistimed, timingErr := s.reviewTiming(ctx, plan)
+	notes = append(notes, mistimed...)
 	docs, definitions, err := s.readers(ctx, d, plan)
-	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
+	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Timing: timing, Definitions: definitions}
 	if definitions == nil {
-		return review, err
+		return review, cmp.Or(err, timingErr)
 	}
 	review.Warnings = slices.Concat(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions), scopeWarnings(d.Definitions, review.Definitions))
 	review.Warnings = append(review.Warnings, entityPathWarnings(d.Definitions, review.Definitions)...)
@@ -84,7 +88,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 		review.Triggers = append(review.Triggers, fit.Triggers...)
 	}
 	review.Warnings = d.Sorted(review.Warnings)
-	return review, nil
+	return review, timingErr
 }
 
 // readers returns the resources whose fit a plan may change, and the definitions after it. Those are nil
@@ -92,18 +96,11 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 func (s *Service) readers(ctx context.Context, d *Documents, plan *Plan) ([]*Document, Definitions, error) {
 	docs, err := s.storedReaders(ctx, d, plan)
 	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
-	if err != nil || len(docs)+len(d.Definitions) == 0 {
+	if err != nil || len(d.Resources)+len(d.Definitions) == 0 {
 		return nil, nil, err
 	}
-	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
-	if err != nil {
-		return nil, nil, err
-	}
-	definitions := byKey(slices.Concat(stored, d.Definitions))
-	for _, e := range plan.Definitions.Removed {
-		delete(definitions, e.Key)
-	}
-	return docs, definitions, nil
+	_, definitions, err := s.definitionsAround(ctx, plan)
+	return docs, definitions, err
 }
 
 // Recreated returns the added resources that have a [Kind.RecreationRisk] and replace a deleted one: they

@@ -16,7 +16,7 @@ import (
 // Resource returns the kind of stored resource that destinations are. Changing one without a channel
 // needs the admin scope, because it sends personal data out of the installation.
 func Resource() control.Kind {
-	kind := control.Kind{Name: Kind, Admin: true, Limit: checkLimits, AwaitWidened: awaitWidened, EditWarning: editWarning}
+	kind := control.Kind{Name: Kind, Admin: true, Limit: checkLimits, AwaitWidened: awaitWidened, EditWarning: editWarning, Delivery: deliveryOf}
 	kind.Parse = func(file string, src []byte) (control.Spec, error) {
 		cfg, err := Parse(file, src)
 		if err != nil {

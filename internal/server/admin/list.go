@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
@@ -51,6 +52,8 @@ type Document struct {
 	Name    string `json:"name,omitempty" doc:"The display name."`
 	Status  string `json:"status,omitempty" enum:"active,paused,shadow" doc:"Absent for a resource."`
 	Text    string `json:"text,omitempty" doc:"The canonical form, without comments."`
+
+	Schedule *schedule.Status `json:"schedule,omitempty" doc:"The dates of an audience, within those of the one that it follows."`
 }
 
 // List implements [Installation].
@@ -69,11 +72,16 @@ func (d *Direct) List(ctx context.Context, q *Query) (*Listing, error) {
 			return nil, err
 		}
 	}
+	schedules := d.svc.Schedules(definitions)
 	for i, def := range definitions {
 		if q.Name != "" && q.Name != string(def.Audience) {
 			continue
 		}
 		doc := Document{Kind: def.Kind(), Key: string(def.Audience), Version: manifest.Audiences[i].Version, Name: def.Name, Status: StatusWord(def.Status)}
+		doc.Schedule = schedules[def.Audience]
+		if q.Name != "" {
+			doc.Schedule = d.svc.Schedule(ctx, def, definitions)
+		}
 		switch q.Format {
 		case JSON:
 			doc.Text = string(def.Canonical())

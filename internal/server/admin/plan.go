@@ -107,8 +107,10 @@ type Plan struct {
 	FitWarnings []Warning         `json:"fitWarnings,omitempty" doc:"Disagreements with stored definitions and resources."`
 	Addresses   []control.Address `json:"addresses,omitempty" doc:"The required addresses of the changed audiences and destinations."`
 	Triggers    []control.Trigger `json:"triggers,omitempty" doc:"The triggers that skip the entries which the change causes."`
-	Addressed   string            `json:"addressed,omitempty" doc:"As YAML, the stored audiences of addresses that the files lack."`
+	Addressed   string            `json:"addressed,omitempty" doc:"As YAML, the stored audiences of addresses and announcements that the files lack."`
 	FitError    string            `json:"fitError,omitempty" doc:"Why fitWarnings and addresses are unknown."`
+
+	control.Timing
 }
 
 // TakenPrefix is the JSON form of [control.TakenPrefix].
@@ -231,15 +233,22 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 		return
 	}
 	plan.FitWarnings = warnings(append(review.Warnings, d.missingSecrets(ctx, planned.Documents)...))
-	plan.Triggers = review.Triggers
+	plan.Triggers, plan.Timing = review.Triggers, review.Timing
 	changed, changes := plan.Definitions(), plan.Changes()
 	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
 		return !a.Required || !slices.Contains(changed, a.Audience) &&
 			!slices.ContainsFunc(changes, func(item control.Item) bool { return item.Kind == catalog.Kind && item.Name == a.Destination })
 	})
-	var stored []*audience.Definition
+	var counted []membership.AudienceKey
 	for _, a := range plan.Addresses {
-		if def := review.Definitions[a.Audience]; !slices.Contains(planned.Documents.Definitions, def) && !slices.Contains(stored, def) {
+		counted = append(counted, a.Audience)
+	}
+	for _, a := range plan.Announcements {
+		counted = append(counted, a.Audience)
+	}
+	var stored []*audience.Definition
+	for _, key := range counted {
+		if def := review.Definitions[key]; !slices.Contains(planned.Documents.Definitions, def) && !slices.Contains(stored, def) {
 			stored = append(stored, def)
 		}
 	}

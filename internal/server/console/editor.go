@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules"
@@ -29,6 +30,8 @@ type definition struct {
 	// Rule and Terms describe an audience in words.
 	Rule  []Line   `json:"rule,omitempty"`
 	Terms []string `json:"terms,omitempty"`
+
+	Schedule *schedule.Status `json:"schedule,omitempty"`
 }
 
 func (con *Console) definition(r *http.Request) (any, error) {
@@ -51,7 +54,7 @@ func (con *Console) stored(ctx context.Context, key membership.AudienceKey) (rev
 	if at < 0 {
 		return manifest.Revision, nil, nil
 	}
-	found = &definition{Version: manifest.Audiences[at].Version}
+	found = &definition{Version: manifest.Audiences[at].Version, Schedule: con.node.Control().Schedule(ctx, all[at], all)}
 	if all[at].IsAudience() {
 		found.Rule, found.Terms = describeRule(all[at]), describeTerms(all[at], all)
 	}
@@ -89,6 +92,8 @@ type checkResponse struct {
 	Findings []finding         `json:"findings"`
 	Changes  string            `json:"changes,omitempty"`
 	Triggers []control.Trigger `json:"triggers,omitempty"`
+
+	control.Timing
 }
 
 const draftMax = 256 << 10
@@ -164,9 +169,10 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 		f.FailingTest = !d.Note
 		out.Findings = append(out.Findings, f)
 	}
+	out.add("warning", documents.TimingWarnings(con.node.Installation().Idle))
 	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)
-		out.Triggers = review.Triggers
+		out.Triggers, out.Timing = review.Triggers, review.Timing
 	}
 	switch {
 	case len(plan.Definitions.Added) > 0:

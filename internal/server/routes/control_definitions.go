@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/control/history"
@@ -59,6 +60,8 @@ type definitionSummary struct {
 	Name    string `json:"name,omitempty" doc:"The display name."`
 	Scope   string `json:"scope,omitempty" doc:"The entity to which an audience or attribute applies. Absent for users."`
 	Version uint64 `json:"version"`
+
+	Schedule *schedule.Status `json:"schedule,omitempty" doc:"The dates of an audience, within those of the one that it follows."`
 }
 
 func summarize(def *audience.Definition, version uint64) definitionSummary {
@@ -77,8 +80,10 @@ func (c *call) listDefinitions(ctx context.Context, in *Page) (*definitionList, 
 		return nil, err
 	}
 	all := make([]definitionSummary, len(definitions))
+	schedules := c.Schedules(definitions)
 	for i, def := range definitions {
 		all[i] = summarize(def, manifest.Audiences[i].Version)
+		all[i].Schedule = schedules[def.Audience]
 	}
 	page, next := paginate(*in, all, func(d *definitionSummary) string { return d.Key })
 	return &definitionList{manifest.Revision, page, next}, nil
@@ -94,6 +99,8 @@ type storedDefinition struct {
 	Revision   uint64     `json:"revision" doc:"The newest revision of all definitions."`
 	Text       string     `json:"text" doc:"As it was written, with comments; generated YAML if that was not kept."`
 	Definition jsonObject `json:"definition" doc:"The canonical form, which audience.schema.json describes."`
+
+	Schedule *schedule.Status `json:"schedule,omitempty" doc:"The dates of an audience, within those of the one that it follows."`
 }
 
 func (c *call) getDefinition(ctx context.Context, in *definitionPath) (*storedDefinition, error) {
@@ -110,7 +117,10 @@ func (c *call) getDefinition(ctx context.Context, in *definitionPath) (*storedDe
 	if err == nil && !kept {
 		written.Text, err = all[i].YAML()
 	}
-	return &storedDefinition{in.Key, manifest.Audiences[i].Version, manifest.Revision, written.Text, jsonObject{all[i].Canonical()}}, err
+	return &storedDefinition{
+		Key: in.Key, Version: manifest.Audiences[i].Version, Revision: manifest.Revision,
+		Text: written.Text, Definition: jsonObject{all[i].Canonical()}, Schedule: c.Schedule(ctx, all[i], all),
+	}, err
 }
 
 // jsonObject is a JSON object that is passed on unchanged, so that long integers keep their digits.
@@ -149,6 +159,8 @@ type changeResult struct {
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
 
 	Drops []destination.Drop `json:"drops,omitempty" doc:"The destinations that lose pending transitions or dead letters."`
+
+	control.Timing
 }
 
 // Finding is an error, warning or note about a document.
@@ -244,7 +256,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	for _, l := range past.Losses {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
 	}
-	result.Drops = drops
+	result.Drops, result.Timing = drops, review.Timing
 	result.Findings = append(result.Findings, dropFindings(drops)...)
 	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)
 	return result, nil
@@ -291,6 +303,8 @@ type validateResult struct {
 	Findings []Finding `json:"findings" nullable:"false"`
 
 	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
+
+	control.Timing
 }
 
 // admission says how a route lets its texts in.
@@ -349,5 +363,5 @@ func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest })
 	}
 	warnings := append(documents.Warnings(c.node.Installation().Idle), review.Warnings...)
 	findings := append(Findings("warning", warnings), dropFindings(destination.Drops(ctx, c.Conn(), plan))...)
-	return &validateResult{Valid: true, Findings: findings, Addresses: review.Addresses}, nil
+	return &validateResult{Valid: true, Findings: findings, Addresses: review.Addresses, Timing: review.Timing}, nil
 }

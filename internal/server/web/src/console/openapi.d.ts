@@ -1882,6 +1882,8 @@ export interface components {
             kind: string;
             /** @description The display name. */
             name?: string;
+            /** @description The dates of an audience, within those of the one that it follows. */
+            schedule?: components["schemas"]["ScheduleStatus"];
             /**
              * @description Absent for a resource.
              * @enum {string}
@@ -1914,12 +1916,16 @@ export interface components {
             skipped?: boolean;
         };
         AdminPlan: {
-            /** @description As YAML, the stored audiences of addresses that the files lack. */
+            /** @description As YAML, the stored audiences of addresses and announcements that the files lack. */
             addressed?: string;
             /** @description The required addresses of the changed audiences and destinations. */
             addresses?: components["schemas"]["ControlAddress"][];
             /** @description The change only pauses or deletes, and takes effect before a running backfill ends. */
             ahead?: boolean;
+            /** @description The future announcements that the change creates or affects. */
+            announcements?: components["schemas"]["ControlAnnouncement"][];
+            /** @description The affected campaigns whose channel has send_during, or loses it. */
+            campaignHours?: components["schemas"]["ControlCampaignHours"][];
             /** @description The change only undoes edits that are still being backfilled. */
             cancels?: boolean;
             /** @description The changes by others since the revision in since. */
@@ -2164,6 +2170,10 @@ export interface components {
         ChangeResult: {
             /** @description Every partition has activated the revision. False unless wait was requested. */
             active: boolean;
+            /** @description The future announcements that the change creates or affects. */
+            announcements?: components["schemas"]["ControlAnnouncement"][];
+            /** @description The affected campaigns whose channel has send_during, or loses it. */
+            campaignHours?: components["schemas"]["ControlCampaignHours"][];
             /** @description Something was changed. False after a dry run. */
             changed: boolean;
             /** @description The conditions whose history from before the retained log the change discards. */
@@ -2270,6 +2280,26 @@ export interface components {
                 string
             ];
         };
+        ControlAnnouncement: {
+            audience: string;
+            /**
+             * Format: int64
+             * @description The first instant without members, in Unix milliseconds. Absent without an end.
+             */
+            end?: number;
+            /** @description The triggers that read the audience, or one that refers to it. */
+            senders: components["schemas"]["ControlSender"][];
+            /**
+             * Format: int64
+             * @description In Unix milliseconds. Absent without a start.
+             */
+            start?: number;
+            /**
+             * @description The time zone in which the dates were written.
+             * @example Europe/Paris
+             */
+            tz: string;
+        };
         ControlAuditRecord: {
             /**
              * @description What was done, as OBJECT.VERB.
@@ -2304,6 +2334,16 @@ export interface components {
             /** @description The change is still running, or was interrupted and may be stored wholly or in part. */
             unconfirmed?: boolean;
         };
+        ControlCampaignHours: {
+            /**
+             * @description With copy, make the audience's enter_during equal the channel's send_during. The other values say why not.
+             * @enum {string}
+             */
+            advice: "copy" | "same" | "own" | "shared" | "entity" | "short";
+            audience: string;
+            channel: string;
+            destination: string;
+        };
         ControlItem: {
             /** @enum {string} */
             change?: "added" | "changed" | "removed" | "unchanged";
@@ -2321,6 +2361,17 @@ export interface components {
             remove?: string[];
             /** @description Start from the default list. */
             reset?: boolean;
+        };
+        ControlSender: {
+            /**
+             * Format: int64
+             * @description About how many messages its rate and hours allow before max_age or the end. Absent without a limit.
+             */
+            capacity?: number;
+            channel?: string;
+            destination: string;
+            /** @description How to raise the capacity. */
+            remedy?: string;
         };
         ControlTrigger: {
             audience: string;
@@ -2428,6 +2479,8 @@ export interface components {
             kind: "audience" | "attribute" | "entity" | "cap" | "consent";
             /** @description The display name. */
             name?: string;
+            /** @description The dates of an audience, within those of the one that it follows. */
+            schedule?: components["schemas"]["ScheduleStatus"];
             /** @description The entity to which an audience or attribute applies. Absent for users. */
             scope?: string;
             /** Format: int64 */
@@ -4005,6 +4058,7 @@ export interface components {
             /** Format: int64 */
             pending?: number;
             people: components["schemas"]["RecordedMover"][];
+            recipients?: components["schemas"]["RecordedRecipients"][];
             rough?: boolean;
             /** Format: int64 */
             sampled?: number;
@@ -4059,6 +4113,8 @@ export interface components {
             leave: number;
             /** Format: int64 */
             members: number;
+            /** Format: int64 */
+            return?: number;
         };
         RecordedObserved: {
             condition: string;
@@ -4069,6 +4125,14 @@ export interface components {
             with: number;
             /** Format: int64 */
             without: number;
+        };
+        RecordedRecipients: {
+            audience: string;
+            /** Format: int64 */
+            people: number;
+            /** Format: int64 */
+            withoutZone?: number;
+            zone?: string;
         };
         RecordedSends: {
             /**
@@ -4138,6 +4202,28 @@ export interface components {
             /** Format: int64 */
             rank: number;
             user: string;
+        };
+        ScheduleStatus: {
+            announce?: boolean;
+            /**
+             * Format: int64
+             * @description The first instant without members, in Unix milliseconds. Absent without an end.
+             */
+            end?: number;
+            /** @description The announcement was not active everywhere at its start. Only a request for one definition reports it. */
+            missedStart?: boolean;
+            /**
+             * Format: int64
+             * @description In Unix milliseconds. Absent without a start.
+             */
+            start?: number;
+            /** @enum {string} */
+            state: "scheduled" | "running" | "ended";
+            /**
+             * @description The time zone in which the dates were written.
+             * @example Europe/Paris
+             */
+            tz: string;
         };
         SecretInfo: {
             by?: string;
@@ -4273,6 +4359,8 @@ export interface components {
              * @description The newest revision of all definitions.
              */
             revision: number;
+            /** @description The dates of an audience, within those of the one that it follows. */
+            schedule?: components["schemas"]["ScheduleStatus"];
             /** @description As it was written, with comments; generated YAML if that was not kept. */
             text: string;
             /** Format: int64 */
@@ -4509,6 +4597,10 @@ export interface components {
         ValidateResult: {
             /** @description The carried fields from which the destinations concerned take addresses. */
             addresses?: components["schemas"]["ControlAddress"][];
+            /** @description The future announcements that the change creates or affects. */
+            announcements?: components["schemas"]["ControlAnnouncement"][];
+            /** @description The affected campaigns whose channel has send_during, or loses it. */
+            campaignHours?: components["schemas"]["ControlCampaignHours"][];
             findings: components["schemas"]["Finding"][];
             /** @description There is no error. There may be warnings. */
             valid: boolean;

@@ -1,0 +1,184 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
+)
+
+// These tests cover the control service's review of dates and hours, which needs real destinations and channels.
+
+const (
+	nineToNine = "{hour: {gte: 9, lt: 21}, tz: {trait: timezone}}"
+	onlyOnce   = "max_entries: {count: 1, per: lifetime, new_entries_only: true}"
+	vipRule    = "when: {trait: vip, eq: true}"
+)
+
+func channelWith(fields string) string {
+	return "{channel: mail, url: 'https://mail.example', address: {trait: email}, consent: none, " + fields + "}"
+}
+
+func mailCampaign(name, fields string) string {
+	return fmt.Sprintf("{audience: %s, %s}\n---\n{destination: %[1]s, audience: %[1]s, channel: mail}", name, fields)
+}
+
+func announcement(dates string) string {
+	return "{audience: news, follow: true, when: {audience: sale}, schedule: {announce: true, " + dates + "}, " + onlyOnce + "}"
+}
+
+// timingRig is an installation without a node, so nothing is sent.
+type timingRig struct {
+	*control.Service
+	t *testing.T
+}
+
+func newTimingRig(t *testing.T, stored ...string) *timingRig {
+	t.Helper()
+	conn := testserver.Start(t, embedded.Config{Partitions: 1}).Connect()
+	_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
+	testutil.Must(t, err)
+	r := &timingRig{control.New(conn, control.Config{Kinds: control.Kinds{Resource(), ChannelResource()}}), t}
+	r.store(stored...)
+	return r
+}
+
+func (r *timingRig) dryRun(documents ...string) *control.Request {
+	r.t.Helper()
+	parsed, err := r.Kinds().Parse(map[string][]byte{"a.yaml": []byte(strings.Join(documents, "\n---\n"))})
+	testutil.Must(r.t, err)
+	return &control.Request{Documents: parsed, DryRun: true}
+}
+
+// store applies documents as a starting node does, which accepts any date.
+func (r *timingRig) store(documents ...string) {
+	r.t.Helper()
+	_, err := r.Apply(r.t.Context(), control.Actor{Via: control.ViaServe}, &control.Request{Documents: r.dryRun(documents...).Documents})
+	testutil.Must(r.t, err)
+}
+
+// review checks that a change gets exactly one warning with each of some texts.
+func (r *timingRig) review(text string, want ...string) *control.Review {
+	r.t.Helper()
+	plan, err := r.Apply(r.t.Context(), control.Actor{}, r.dryRun(text))
+	testutil.Must(r.t, err)
+	review, err := r.Review(r.t.Context(), plan)
+	testutil.Must(r.t, err)
+	var got []string
+	for _, w := range review.Warnings {
+		if !w.Note {
+			got = append(got, w.Message)
+		}
+	}
+	if !slices.EqualFunc(got, want, strings.Contains) {
+		r.t.Errorf("%s: got the warnings %q, want %q", text, got, want)
+	}
+	return review
+}
+
+func TestOnlyANewPastStartOfARunningAnnouncementIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newTimingRig(t, "{audience: sale, "+vipRule+"}", announcement("start: 2020-01-01"))
+	moved := announcement("start: 2020-01-02")
+	for _, c := range []struct {
+		text    string
+		refused bool
+	}{
+		{moved, true},
+		{strings.Replace(moved, "news", "other", 1), true},
+		{strings.Replace(moved, "news", "other, status: shadow", 1), false},
+		{strings.Replace(moved, "announce: true, ", "", 1), false},
+		{moved + "\n---\n{audience: sale, " + vipRule + ", schedule: {end: 2020-02-01}}", false},
+		{announcement("start: 2020-01-01"), false},
+		{announcement("start: '2020-01-01T01:00', tz: Europe/Paris, end: 2090-01-01"), false},
+		{announcement("start: 2020-01-02, end: 2020-01-03"), false},
+		{announcement("start: 2090-01-01"), false},
+	} {
+		_, err := r.Apply(t.Context(), control.Actor{}, r.dryRun(c.text))
+		if (err != nil) != c.refused || (c.refused && control.CodeOf(err) != control.CodeDefinition) {
+			t.Errorf("%s: got %v, want a refusal: %t", c.text, err, c.refused)
+		}
+	}
+}
+
+func TestStartThatPassesDuringTheConfirmationIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newTimingRig(t, "{audience: sale, "+vipRule+"}")
+	start := time.Now().Add(300 * time.Millisecond)
+	request := r.dryRun(announcement("start: '" + start.UTC().Format(time.RFC3339Nano) + "'"))
+	request.DryRun = false
+	request.Confirm = func(context.Context, *control.Plan) error {
+		testutil.Eventually(t, func() error {
+			if left := time.Until(start); left > 0 {
+				return fmt.Errorf("the start is in %v", left)
+			}
+			return nil
+		})
+		return nil
+	}
+	if _, err := r.Apply(t.Context(), control.Actor{}, request); control.CodeOf(err) != control.CodeDefinition {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestReviewNamesTheSendersOfAnAnnouncement(t *testing.T) {
+	t.Parallel()
+	r := newTimingRig(t, channelWith("rate: 10/s"), mailCampaign("sale", vipRule), announcement("start: 2090-01-01"),
+		mailCampaign("second", "when: {audience: news}, follow: true"),
+		"{destination: all, to: workers, mode: trigger}", "{destination: archive, to: workers}")
+	for _, c := range []struct{ text, want string }{
+		{announcement("start: 2090-01-01"), ""},
+		{announcement("start: 2090-01-02"), "all 0, second 36000"},
+		{"{audience: sale, when: {trait: vip, exists: true}}", "all 0, second 36000"},
+		{channelWith("rate: 1/s"), "all 0, second 3600"},
+		{"{destination: news, audience: news, channel: mail, max_age: 2h}", "all 0, news 72000, second 36000"},
+		{"{audience: sale, status: paused, " + vipRule + "}", ""},
+	} {
+		var got []string
+		for _, a := range r.review(c.text).Announcements {
+			for _, s := range a.Senders {
+				got = append(got, fmt.Sprint(s.Destination, " ", s.Capacity))
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", c.text, got, c.want)
+		}
+	}
+	r.review("{destination: crm, audience: news, to: workers}", "the mirror crm reads the announcement news")
+	r.review("{destination: crm, audience: sale, to: workers}")
+}
+
+func TestReviewWarnsOfDatesThatLoseMessages(t *testing.T) {
+	t.Parallel()
+	sale := func(end string) string { return "{audience: sale, " + vipRule + ", schedule: {end: " + end + "}}" }
+	r := newTimingRig(t, channelWith("rate: 10/s"), sale("2090-06-01"), announcement("start: 2020-01-01"),
+		"{destination: push, audience: news, channel: mail}")
+	r.review(sale("2090-07-01"))
+	r.review(sale("2090-05-01"), "the end of news, 2090-05-02 00:00 UTC, cancels the messages that push")
+	r.review(announcement("start: 2090-01-01"), "postponing the start of news")
+
+	r.store("{audience: sale, status: paused, " + vipRule + "}")
+	r.review(sale("2090-06-01"), "news becomes active after its start")
+}
+
+func TestRepeatableTriggersReadTheUsersZoneWithoutALimit(t *testing.T) {
+	t.Parallel()
+	const birthday = "when: {trait: born, yearly: true, within_last: 1d, tz: {trait: timezone}}"
+	r := newTimingRig(t, channelWith("rate: 1/s"), "{destination: mirror, audience: birthday, to: workers}",
+		mailCampaign("birthday", birthday), mailCampaign("follower", "follow: true, when: {audience: birthday}"),
+		mailCampaign("limited", birthday+", "+onlyOnce), mailCampaign("safe", "follow: true, when: {audience: limited}"),
+		mailCampaign("fixed", "when: {trait: born, yearly: true, within_last: 1d}, enter_during: "+nineToNine))
+	got, err := r.RepeatableTriggers(t.Context())
+	testutil.Must(t, err)
+	if want := []control.Trigger{{Destination: "birthday", Audience: "birthday"}, {Destination: "follower", Audience: "follower"}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

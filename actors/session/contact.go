@@ -16,6 +16,8 @@ type ContactQuery struct {
 	Notes string
 	// AllAddresses asks for [Contact.Addresses] and [Contact.Replaced].
 	AllAddresses bool
+	// Zone names the trait of [Contact.Zone], if any.
+	Zone string `json:",omitempty"`
 }
 
 // Contact is the part of a key's state that a trigger reads before it sends.
@@ -55,6 +57,8 @@ type Contact struct {
 	Addresses map[string][]string `json:"addresses,omitempty"`
 	// Replaced has the digests of a user's earlier addresses, each with the ingestion time at which it was replaced.
 	Replaced map[uint64]int64 `json:"replaced,omitempty"`
+	// Zone is the value of the time zone's trait, if that is text. A public key may have set it.
+	Zone string `json:"zone,omitempty"`
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
@@ -93,6 +97,10 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
 		c.Applied = applied
 		c.Noted = s.slotMessages(q.Notes, now)
+		if q.Zone != "" {
+			zone, _ := traits.Lookup(q.Zone)
+			c.Zone, _ = zone.(string)
+		}
 		if q.AllAddresses {
 			c.Addresses = s.addressesByChannel(traits)
 			c.Replaced = s.replacedAddresses()

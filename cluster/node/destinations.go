@@ -110,6 +110,7 @@ func newDestinationCollector(statuses func(context.Context) []destination.Status
 	add(gauge, "destination_lag_seconds", "Age of the oldest pending transition.", func(s status) float64 { return s.LagSeconds })
 	add(gauge, "destination_dead_letters", "Dead letters that wait for a redrive.", func(s status) float64 { return float64(s.DeadLetters) })
 	add(counter, "destination_delivered_total", "Transitions that the destination accepted.", func(s status) float64 { return float64(s.Delivered) })
+	add(counter, "destination_deferred_total", "Messages that were put off until their channel's hours.", func(s status) float64 { return float64(s.Deferred) })
 	add(counter, "destination_failures_total", "Failed requests, except 429 responses.", func(s status) float64 { return float64(s.Failures) })
 	add(counter, "destination_throttled_total", "429 responses.", func(s status) float64 { return float64(s.Throttled) })
 	add(counter, "destination_gaps_total", "Times that a user's transitions were dropped unread.", func(s status) float64 { return float64(s.Gaps) })

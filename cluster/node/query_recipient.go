@@ -131,6 +131,7 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 	if p := r.Policy; p != nil {
 		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
 		q.Notes, q.AllAddresses = unregisteredChannel, r.Entity
+		q.Zone = p.ZoneTrait()
 	}
 	found, err := s.readContact(ctx, key, q)
 	if err != nil || found.Progress != actors.CaughtUp || found.Revision < r.Revision {

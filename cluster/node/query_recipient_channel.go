@@ -35,8 +35,9 @@ func (s *services) channelRecipient(ctx context.Context, r *destination.Recipien
 	case err != nil:
 		return nil, err
 	case a.Skip != "":
-		return &destination.Recipient{Skip: destination.Skip(a.Skip), OptedOut: a.OptedOut}, nil
+		return &destination.Recipient{Skip: destination.Skip(a.Skip), OptedOut: a.OptedOut, Zone: user.Zone}, nil
 	}
+	to.Zone = user.Zone
 	to.Attributes = preset.WithAddress(user.Attributes, a.Value)
 	to.Unregister = func(ctx context.Context, token string) error {
 		slot := rules.Slot{Channel: unregisteredChannel, Message: campaign.TokenHash(token), Until: s.node.conn.Now().Add(unregisteredFor).UnixMilli()}

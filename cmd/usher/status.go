@@ -227,6 +227,9 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		if s := &all[i]; s.Hold != nil {
 			term.print("%s: %s; %s", s.Name, s.HoldText(), destination.HoldAdvice(s.Hold))
 		}
+		if s := &all[i]; s.Deferred > 0 {
+			term.print("%s: %d deferred by quiet hours so far; PENDING omits those that still wait", s.Name, s.Deferred)
+		}
 		if s := &all[i]; s.ChannelPaused && !named[s.Channel] {
 			named[s.Channel] = true
 			term.print("channel %s is paused, with all its campaigns; %s continues", s.Channel, destination.ResumeChannelCommand(s.Channel))

@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
@@ -33,6 +34,7 @@ func (p *Policy) Guest(key membership.UserKey, entity *session.Contact, path []*
 	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
 	for _, c := range path {
 		to.Excluded = to.Excluded || c.Excluded
+		to.Zone = cmp.Or(to.Zone, c.Zone) // a sign-in has moved the device's traits
 		if c.WithdrawnAt > 0 && c.WithdrawnAt >= entity.GrantedAt {
 			to.Consents, to.OptedOut = false, true
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -18,6 +19,8 @@ type Policy struct {
 	Limit         int
 	Within        time.Duration
 	TestAddresses []string
+	// Hours is send_during, or nil.
+	Hours *audience.TimeOfDay
 
 	// Kind is what the vendor needs in the address field, and Country the region that the channel's map gives the
 	// vendor's profiles. The parser derives both.

@@ -3,6 +3,7 @@ package destination
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,11 +46,11 @@ func (v verdict) staysOpen() bool {
 
 // skipped returns the outcome of a delivery that is not sent.
 func (s *scheduler) skipped(d *delivery, v verdict) outcome {
-	o := outcome{delivery: d, skip: v.skip}
+	o := outcome{delivery: d, skip: v.skip, deferTo: v.deferTo}
 	switch neverSent := v.skip == SkipExpired && d.failures == 0; {
 	case d.reopened != nil && (neverSent || v.skip == SkipErased || v.skip == skipSignedIn):
 		o.skip = d.reopened.reason
-	case s.open == nil || !v.staysOpen():
+	case s.open == nil || !v.staysOpen() || d.wasDeferred():
 	case d.reopened != nil:
 		o.openFor = d.reopened.until - d.reopened.at
 	default:
@@ -58,10 +59,11 @@ func (s *scheduler) skipped(d *delivery, v verdict) outcome {
 	return o
 }
 
-// openEntries retries the open entries of one term.
+// openEntries retries the open entries of one term. It settles all of a campaign's deliveries.
 type openEntries struct {
 	scheduler *scheduler
 	log       outcomeStore
+	deferred  *deferredEntries
 	// acknowledge settles messages of the consumer. park makes a dead letter of one that is acknowledged already.
 	acknowledge func(context.Context, []outcome)
 	park        func(context.Context, outcome)
@@ -73,14 +75,15 @@ type openEntries struct {
 	arrived, ended chan struct{} // have a value when inbox or unstored may have grown
 
 	mu       sync.Mutex
-	unstored []outcome   // open, and not yet acknowledged
+	unstored []outcome   // open or deferred, and not yet acknowledged
 	inbox    []openEntry // for the queue, which only one goroutine uses
 }
 
-// outcomeStore is the part of an [outcomeLog] that open entries write to.
+// outcomeStore is the part of an [outcomeLog] that open and deferred entries use.
 type outcomeStore interface {
 	add(...outcome)
-	sync(context.Context)
+	sync(context.Context) bool
+	eachDeferred(ctx context.Context, visit func(logEntry)) (more bool, err error)
 }
 
 // openLoader visits the open entries of earlier terms. After an error, the next call continues.
@@ -93,6 +96,7 @@ func (o *openEntries) start(ctx context.Context, load openLoader) (stop func()) 
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { o.checkDue(ctx, load) })
+	running.Go(func() { o.deferred.run(ctx) })
 	running.Go(func() {
 		for ctx.Err() == nil {
 			select {
@@ -112,8 +116,8 @@ func (o *openEntries) start(ctx context.Context, load openLoader) (stop func()) 
 	}
 }
 
-// idle reports whether the campaign has no open entry. It is true for any other destination.
-func (o *openEntries) idle() bool { return o == nil || o.size.Load() == 0 }
+// idle reports whether the campaign has no open or deferred entry. It is true for any other destination.
+func (o *openEntries) idle() bool { return o == nil || (o.size.Load() == 0 && o.deferred.idle()) }
 
 // settle stores the outcomes of a request.
 func (o *openEntries) settle(ctx context.Context, outcomes []outcome) {
@@ -121,13 +125,10 @@ func (o *openEntries) settle(ctx context.Context, outcomes []outcome) {
 	var final, reopened []outcome
 	for _, ended := range outcomes {
 		switch {
-		case ended.reopened != nil:
+		case ended.acknowledged():
 			reopened = append(reopened, ended)
-		case ended.openFor > 0:
-			o.mu.Lock()
-			o.unstored = append(o.unstored, ended)
-			o.mu.Unlock()
-			notify(o.ended)
+		case ended.openFor > 0, ended.skip == QuietHours:
+			o.awaitStoring(ended)
 		default:
 			final = append(final, ended)
 		}
@@ -144,11 +145,26 @@ func (o *openEntries) settle(ctx context.Context, outcomes []outcome) {
 		o.log.sync(ctx)
 	}
 	for _, ended := range reopened {
-		o.giveBack(ended)
+		if ended.wasDeferred() {
+			o.deferred.release(ended.seq)
+		} else {
+			o.giveBack(ended)
+		}
+		o.deferred.scanBy(ended.deferTo.Morning)
 	}
 }
 
-// admit acknowledges the newly opened entries once their outcomes are stored, and queues them.
+// awaitStoring leaves outcomes to the next call of admit.
+func (o *openEntries) awaitStoring(outcomes ...outcome) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.unstored = append(o.unstored, outcomes...)
+	notify(o.ended)
+}
+
+func defers(o outcome) bool { return o.skip == QuietHours }
+
+// admit acknowledges the newly opened or deferred entries once their outcomes are stored, and queues them.
 func (o *openEntries) admit(ctx context.Context) {
 	o.mu.Lock()
 	opened := o.unstored
@@ -157,10 +173,18 @@ func (o *openEntries) admit(ctx context.Context) {
 	if len(opened) == 0 {
 		return
 	}
+	if !o.log.sync(ctx) && slices.ContainsFunc(opened, defers) { // nothing else would remember a deferred one
+		o.awaitStoring(opened...)
+		return
+	}
 	o.size.Add(int64(len(opened)))
-	o.log.sync(ctx)
 	o.acknowledge(ctx, opened)
 	for _, ended := range opened {
+		if defers(ended) {
+			o.deferred.scanBy(ended.deferTo.Morning)
+			o.size.Add(-1)
+			continue
+		}
 		at := ended.At.UnixMilli()
 		e := openEntry{seq: ended.seq, at: at, until: at + ended.openFor, reason: ended.skip, guest: ended.UserID == ""}
 		e.postpone(time.Now().Add(-flushEvery))
@@ -289,7 +313,7 @@ func (o *openEntries) check(ctx context.Context, e *openEntry) {
 		e.due = time.Now().Add(retryWaitMin).UnixMilli()
 		o.taken.Add(-1)
 		o.enqueue(*e)
-	case v.send != nil:
+	case v.send != nil, v.skip == QuietHours: // a sign-in waits only for what the scheduler holds (rule 32c)
 		d.size, d.bodiless = len(d.data), true
 		d.data = nil
 		s.add(d)
@@ -302,8 +326,8 @@ func (o *openEntries) check(ctx context.Context, e *openEntry) {
 	}
 }
 
-// park stores the dead letter of an entry that was acknowledged when it became open. NATS does so for any
-// terminated delivery, pending or not, but only while the consumer has a leader.
+// park stores the dead letter of an entry that was acknowledged when it became open or was deferred.
+// NATS does so for any terminated delivery, pending or not, but only while the consumer has a leader.
 func (e *Engine) park(ctx context.Context, o outcome) {
 	o.reply = fmt.Sprintf("$JS.ACK.%s.%s.1.%d.0.0.0", subject.StreamTransitions, e.durable, o.seq)
 	_ = e.acknowledge(ctx, []outcome{o}) // it tries until the term has ended, and the outcome still shows the failure

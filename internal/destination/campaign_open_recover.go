@@ -12,28 +12,35 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Open entries are acknowledged, and NATS pins a node only when it delivers a message. So a node that finds them
-// unattended stores a summons: an empty message that only the campaign reads. The sweep of removals deletes it.
+// Open and deferred entries are acknowledged, and NATS pins a node only when it delivers a message. So a node that finds
+// them unattended stores a summons: an empty message that only the campaign reads. The sweep of removals deletes it.
 
 func (c *Config) campaign() bool { return c.Destination.Channel != "" }
 
 func (e *Engine) summonsSubject() string { return subject.Removal(e.durable, 0) }
 
-// summon reports whether an idle campaign may have open entries, and then has NATS pin a node.
+// storeSummons has NATS pin a node, or the node with the pin scan for deferred entries.
+func (e *Engine) storeSummons() error { return e.nc.Publish(e.summonsSubject(), []byte("{}")) }
+
+// summon reports whether an idle campaign may have open or deferred entries, and then has NATS pin a node.
 func (s *subscription) summon(ctx context.Context, info *jetstream.ConsumerInfo) bool {
 	if !s.cfg.campaign() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	found := false
-	err := s.outcomes.eachOpen(ctx, s.openRule(), s.closedUpTo.Load(), func(openEntry) bool {
+	index, _, err := s.outcomes.readIndex(ctx)
+	if err != nil {
+		return true
+	}
+	found := len(index.Mornings) > 0
+	err = s.outcomes.eachOpen(ctx, s.openRule(), s.closedUpTo.Load(), func(openEntry) bool {
 		found = true
 		return false
 	})
 	switch {
 	case found:
-		_ = s.nc.Publish(s.summonsSubject(), []byte("{}")) // if lost, the next poll repeats it
+		_ = s.storeSummons() // if lost, the next poll repeats it
 	case err == nil:
 		s.closedUpTo.Store(info.AckFloor.Stream)
 	}
@@ -47,6 +54,9 @@ func (s *subscription) retryOpen(ctx context.Context, t *term, info *jetstream.C
 	}
 	host := s.cfg.host
 	open := &openEntries{scheduler: t.scheduler, log: s.outcomes, acknowledge: s.complete, park: s.park, limit: host.openShare}
+	t.delivered = max(t.delivered, info.Delivered.Stream)
+	open.deferred = newDeferredEntries(t.scheduler, s.outcomes, func() func(uint64) bool { return s.withConsumer(t) })
+	open.deferred.edited = s.cfg.channelUpdated.UnixMilli()
 	t.scheduler.open, t.scheduler.settle = open, open.settle
 	s.filter.scheduler.Store(t.scheduler)
 	host.campaigns.Add(1)
@@ -68,6 +78,14 @@ func (s *subscription) retryOpen(ctx context.Context, t *term, info *jetstream.C
 		host.campaigns.Add(-1)
 		s.filter.scheduler.Store(nil)
 	}
+}
+
+// withConsumer returns a test for the sequences that a term now holds, or has yet to receive.
+func (s *subscription) withConsumer(t *term) func(seq uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	held, delivered := maps.Clone(t.held), t.delivered
+	return func(seq uint64) bool { return seq > delivered || held[seq] != nil }
 }
 
 // openRule decides whether an outcome that was stored as open still is. Times are Unix milliseconds. Under the

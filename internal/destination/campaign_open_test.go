@@ -21,13 +21,19 @@ type campaignRig struct {
 	checks     map[usher.UserKey][]time.Duration
 	unflushed  []outcome
 	stored     map[uint64]outcome
+	unwritable bool // the log stores nothing
 }
 
 func newCampaignRig(t *testing.T, limit int) *campaignRig {
 	t.Helper()
-	cfg := storedConfig(preset.Config{Audience: "cart", Mode: preset.Trigger, Channel: "email", Policy: &preset.Policy{}, MaxAge: time.Hour})
+	return newChannelRig(t, limit, &preset.Policy{}, preset.Limits{})
+}
+
+func newChannelRig(t *testing.T, limit int, policy *preset.Policy, limits preset.Limits) *campaignRig {
+	t.Helper()
+	cfg := storedConfig(preset.Config{Audience: "cart", Mode: preset.Trigger, Channel: "email", Policy: policy, MaxAge: time.Hour})
 	r := &campaignRig{
-		rig:        newRig(t, cfg, preset.Limits{}, always(http.StatusOK)),
+		rig:        newRig(t, cfg, limits, always(http.StatusOK)),
 		recipients: map[usher.UserKey]Recipient{}, checks: map[usher.UserKey][]time.Duration{}, stored: map[uint64]outcome{},
 	}
 	r.filter.read = func(ctx context.Context, q query) (*record, error) { // a retry drops the body of its own copy
@@ -50,12 +56,13 @@ func newCampaignRig(t *testing.T, limit int) *campaignRig {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, o := range outcomes {
-			if o.openFor > 0 && r.stored[o.seq].openFor == 0 {
+			if (o.openFor > 0 || defers(o)) && r.stored[o.seq].skip != o.skip {
 				t.Errorf("the open entry of %s: got its acknowledgement first, want its outcome stored", o.Key)
 			}
 		}
 	}
 	r.open = &openEntries{scheduler: r.scheduler, log: (*memoryLog)(r), acknowledge: acknowledge, limit: func() int { return limit }}
+	r.open.deferred = newDeferredEntries(r.scheduler, r.open.log, func() func(uint64) bool { return func(uint64) bool { return false } })
 	r.settle = r.open.settle
 	t.Cleanup(r.open.start(t.Context(), func(context.Context, func(openEntry)) error { return nil }))
 	return r
@@ -70,13 +77,33 @@ func (l *memoryLog) add(outcomes ...outcome) {
 	l.unflushed = append(l.unflushed, outcomes...)
 }
 
-func (l *memoryLog) sync(context.Context) {
+func (l *memoryLog) sync(context.Context) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.unwritable {
+		return false
+	}
 	for _, o := range l.unflushed {
 		l.stored[o.seq] = o
 	}
 	l.unflushed = nil
+	return true
+}
+
+func (l *memoryLog) eachDeferred(_ context.Context, visit func(logEntry)) (bool, error) {
+	var deferred []logEntry
+	l.mu.Lock()
+	for _, o := range l.stored {
+		if defers(o) {
+			deferred = append(deferred, logEntry{seq: o.seq, at: o.At.UnixMilli(), ending: o.ending()})
+		}
+	}
+	l.mu.Unlock()
+	slices.SortFunc(deferred, bySequence)
+	for i := range deferred {
+		visit(deferred[i])
+	}
+	return len(deferred) > 0, nil
 }
 
 func (r *campaignRig) describe(key usher.UserKey, to Recipient) {

@@ -125,9 +125,10 @@ func (s *Service) countDrop(ctx context.Context, edit control.Edit, drop *Drop) 
 	}
 	info := consumer.CachedInfo()
 	if after == nil {
-		drop.Pending = info.NumPending + uint64(info.NumAckPending)
+		deferred, failed := s.outcomeLog(info.Name).countDeferred(ctx)
+		drop.Pending = info.NumPending + uint64(info.NumAckPending) + deferred
 		drop.DeadLetters, err = (&inspector{js: s.js}).deadLetters(ctx, info.Name)
-		return err
+		return errors.Join(err, failed)
 	}
 	c := &dropCounter{Service: s, info: info, before: before, after: after, drop: drop}
 	c.began, _ = strconv.ParseUint(info.Config.Metadata[beganKey], 10, 64) // 0 if absent

@@ -109,6 +109,9 @@ func (r *redrive) run(ctx context.Context) error {
 	err := r.feed(ctx)
 	stop()
 	scheduling.Wait()
+	if r.result.Deferred > 0 {
+		_ = r.storeSummons() // if lost, the next scan or the poll of an idle campaign finds them
+	}
 	r.releaseUnsettled()
 	if ctx.Err() != nil {
 		return nil
@@ -299,6 +302,9 @@ func (r *redrive) corrections(ctx context.Context, outcomes []outcome) (correcti
 // count records outcomes, and removes the dead letters that did not fail.
 func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 	r.outcomes.add(outcomes...)
+	if slices.ContainsFunc(outcomes, defers) && !r.outcomes.sync(ctx) { // those dead letters remain (rule 32e)
+		outcomes = slices.DeleteFunc(slices.Clone(outcomes), defers)
+	}
 	done := r.addToResult(outcomes)
 	if len(done) == 0 {
 		return nil
@@ -306,7 +312,7 @@ func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 	return r.acknowledge(ctx, done)
 }
 
-// addToResult returns the outcomes whose dead letters were sent or skipped.
+// addToResult returns the outcomes whose dead letters were sent, deferred or skipped.
 func (r *redrive) addToResult(outcomes []outcome) (done []outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -324,6 +330,8 @@ func (r *redrive) addToResult(outcomes []outcome) (done []outcome) {
 			r.result.Failed++
 			r.result.tried = append(r.result.tried, o.seq)
 			continue
+		case defers(o):
+			r.result.Deferred++
 		case o.skip != "":
 			r.result.Skipped[o.skip]++
 		default:

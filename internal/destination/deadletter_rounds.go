@@ -18,6 +18,7 @@ const (
 type Redriven struct {
 	Sent      int          `json:"sent" doc:"Dead letters that the destination accepted."`
 	Skipped   map[Skip]int `json:"skipped,omitempty" doc:"Dead letters that were dropped without a request, by reason."`
+	Deferred  int          `json:"deferred,omitempty" doc:"Dead letters that now wait for their channel's hours. They need no further redrive."`
 	Failed    int          `json:"failed" doc:"Dead letters that failed again. They remain."`
 	Untried   int          `json:"untried" doc:"Dead letters that were not reached, or have no result yet. They remain."`
 	Running   int          `json:"running,omitempty" doc:"Those of the untried that a group's workers are handling. Each is removed when its worker succeeds."`
@@ -53,6 +54,9 @@ func (r *Redriven) Unsent() string {
 		}
 	}
 	text := ""
+	if r.Deferred > 0 {
+		text += fmt.Sprintf(", %d deferred until the channel's hours", r.Deferred)
+	}
 	if skipped > 0 {
 		text += fmt.Sprintf(", %d skipped (%s)", skipped, strings.Join(reasons, ", "))
 	}
@@ -101,10 +105,11 @@ func RedriveAll(redrive func(tried []uint64) (*RedriveRound, error)) (total *Red
 	}
 }
 
-// addRound adds a round to the totals, and returns how many dead letters it has sent or skipped.
+// addRound adds a round to the totals, and returns how many dead letters it has sent, deferred or skipped.
 func (r *Redriven) addRound(round *RedriveRound) (settled int) {
 	r.Sent += round.Sent
-	settled = round.Sent
+	r.Deferred += round.Deferred
+	settled = round.Sent + round.Deferred
 	for reason, n := range round.Skipped {
 		r.Skipped[reason] += n
 		settled += n

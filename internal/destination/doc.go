@@ -64,6 +64,7 @@
 //	filter_address.go                          the exits of a mirror that is keyed by address
 //	filter_removal.go                          a mirror's removal of an erased user
 //	filter_recipient.go          Recipient     reads the user whom a trigger reaches
+//	filter_hours.go                            a channel's send_during
 //	filter_renamed_fields.go     renamer       carried fields whose names have changed
 //
 // Worker groups (rule 36):
@@ -81,6 +82,7 @@
 //	campaign_open.go             openEntries   retries the entries that lack an address or consent
 //	campaign_open_queue.go       openEntry     which of them is checked next
 //	campaign_open_recover.go                   how a new term finds them; the summons
+//	campaign_deferred.go                       sends the entries that have waited for the morning
 //
 // Dead letters (rule 39):
 //
@@ -109,6 +111,7 @@
 //	status_consumers.go          Consumer      the clients' consumers, which belong to no destination
 //	outcome_log.go               outcomeLog    stores outcomes by sequence
 //	outcome_page.go                            their encoding
+//	outcome_deferred.go                        finds and keeps the pages that have deferred entries
 //	outcome_report.go            Outcomes      the outcomes of an audience's entries
 //	outcome_user.go              Delivery      one user's transitions at each destination
 //	doctor.go                                  doctor's findings, with doctor_addresses.go and doctor_members.go

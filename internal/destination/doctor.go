@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -39,7 +40,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	for i := range all {
 		findings = append(findings, all[i].findings()...)
 	}
-	return append(findings, s.examineGaps(ctx, all)...)
+	return slices.Concat(findings, s.examineGaps(ctx, all), s.examineDeferred(ctx))
 }
 
 // Lag returns LagSeconds in whole seconds.
@@ -80,6 +81,9 @@ func (s *Status) findings() []bus.Finding {
 	}
 	found := fmt.Sprintf("%s: %d pending, lag %v; %d delivered, %d skipped, %d failed requests",
 		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
+	if s.Deferred > 0 {
+		found += fmt.Sprintf("; %d deferred by quiet hours so far", s.Deferred)
+	}
 	if s.NoConsumer {
 		found, start = string(s.State)+": it has no consumer, so its pending transitions are not counted", consumerAdvice
 	}

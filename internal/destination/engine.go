@@ -76,6 +76,8 @@ type Config struct {
 	updated  time.Time // when that version was stored
 	position string    // see [control.Resource.Position]
 	reach    *control.Reach
+
+	channelUpdated time.Time // zero without a channel
 }
 
 // Engine delivers to one destination. Its configuration never changes: an edit or a pause replaces it (rule 40).

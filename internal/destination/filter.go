@@ -11,17 +11,19 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/broker/gap"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // freshFor is how long after its arrival a mirror sends a transition without
 // checking that its user was not erased.
 const freshFor = 100 * time.Millisecond
 
-// filter decides whether a transition is sent. Concurrent requests share it: once its engine runs, only gaps and the
-// atomic fields change.
+// filter decides whether a transition is sent. Concurrent requests share it: once its engine runs, only gaps, zones
+// and the atomic fields change.
 type filter struct {
 	cfg   *preset.Config
 	rule  control.Rule
@@ -48,6 +50,9 @@ type filter struct {
 	// readingOld is held while an old entry is read. The server reads its whole file, and stores nothing meanwhile.
 	readingOld sync.Mutex
 
+	zonesMu sync.Mutex
+	zones   audience.Zones
+
 	// scheduler is that of a campaign's current term, or nil.
 	scheduler  atomic.Pointer[scheduler]
 	readDenied atomic.Bool  // the credentials may not read single transitions, so a mirror sends unchecked
@@ -68,6 +73,9 @@ type verdict struct {
 	wait time.Duration
 
 	optedOut, incomplete bool // with skip, as in a [Recipient]
+
+	until   time.Time         // with send, on a channel with hours: when the message may no longer be sent
+	deferTo campaign.Deferral // with QuietHours
 }
 
 // onArrival returns the reason to skip a transition that needs no look-up.
@@ -107,7 +115,8 @@ func (f *filter) unidentified(r *record) bool {
 	return r.Type == usher.Entered && sharedid.Only(r.UserID, string(r.Key))
 }
 
-// ineligible returns why an entry's cause or age rules out a trigger.
+// ineligible returns why an entry's cause or age rules out a trigger. On a channel with hours, withinHours decides
+// on the ages that depend on the recipient's zone.
 func (f *filter) ineligible(entry *record) Skip {
 	switch {
 	case entry.Cause == usher.CauseRuleChanged, f.rule.Precedes(entry.Audience, entry.Version): // rule 33
@@ -118,7 +127,7 @@ func (f *filter) ineligible(entry *record) Skip {
 		return SkipImported
 	case f.precedesSkip(entry):
 		return SkipDiscarded
-	case f.cfg.MaxAge > 0 && time.Since(entry.At) > f.cfg.MaxAge:
+	case f.cfg.MaxAge > 0 && time.Since(entry.morningOr(entry.At)) > f.cfg.Policy.AgeMax(f.cfg.MaxAge):
 		return SkipExpired
 	}
 	return ""

@@ -53,17 +53,19 @@ func (f *filter) gapWait(d *delivery) (until, recheck time.Time) {
 	if r == nil || !d.followsWait() || d.gap.excused {
 		return time.Time{}, time.Time{}
 	}
-	return r.WaitUntil(d.stored, d.tooOldAt(f.cfg.MaxAge), d.ExpiresAt).Add(-r.ahead), r.recheck
+	return r.WaitUntil(d.morningOr(d.stored), d.tooOldAt(f.cfg.MaxAge), d.ExpiresAt).Add(-r.ahead), r.recheck
 }
 
-func (r *record) followsWait() bool { return r.Type == usher.Entered && r.Cause.ByTime() }
+func (r *record) followsWait() bool {
+	return r.Type == usher.Entered && (r.Cause.ByTime() || r.wasDeferred())
+}
 
 // tooOldAt returns when an entry expires unsent, or zero for never.
 func (r *record) tooOldAt(maxAge time.Duration) time.Time {
 	if maxAge == 0 {
 		return time.Time{}
 	}
-	return r.At.Add(maxAge)
+	return r.morningOr(r.At).Add(maxAge)
 }
 
 // heldUntil returns until when an entry is sure to wait, so that no node need be asked.

@@ -15,7 +15,8 @@ import (
 // The trigger of a moved membership is always its original entry. If that is
 // still undelivered at the merge, the user's entry is sent in its place, and
 // otherwise the user's entry is skipped, unless the original could reach nobody.
-// The retry of a guest's open entry never follows a merge, so only one of the two can be sent.
+// The retry of a guest's open entry never follows a merge, so only one of the two can be sent. A deferred entry
+// is still undelivered, and does follow it.
 
 const (
 	// mergeWindow is the most time between the storing of an exit and of the entry
@@ -88,7 +89,7 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 	switch {
 	case err != nil:
 		return verdict{}, err
-	case exit == nil && d.reopened != nil: // its first attempt has waited
+	case exit == nil && d.acknowledged(): // its first attempt has waited
 		return send, nil
 	case exit == nil && last != nil && last.Type == usher.Entered:
 		return await(d, mergeWait, send), nil
@@ -133,7 +134,10 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 			d.inPlaceOf = original
 		}
 	}
-	if skip := f.ineligible(original); skip != "" {
+	d.guestEntered = original.At
+	guest := *original
+	guest.deferral = d.deferral // the age counts from the morning for which the user's entry has waited
+	if skip := f.ineligible(&guest); skip != "" {
 		return verdict{skip: skip}, nil
 	}
 	return send, nil

@@ -57,6 +57,8 @@ type Recipient struct {
 	AnonymousID string `json:"anonymousId,omitempty"`
 	// Attributes are computed without the traits that a public key set.
 	Attributes usher.Values `json:"attributes,omitempty"`
+	// Zone is the value of the trait that the channel's hours read. It is also set with [SkipLimitReached].
+	Zone string `json:"-"`
 	// Slot is set on a channel with a limit.
 	Slot *Slot `json:"-"`
 	// Unregister is set on a channel. It records that the vendor no longer knows one of the recipient's tokens.
@@ -91,6 +93,7 @@ func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (Reci
 // addressed decides on an entry that is still current, by the state of its recipient.
 func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (verdict, error) {
 	v, userID := verdict{send: entry}, entry.UserID
+	var zone string
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
 		request.Message, request.Entered = f.messageID(d), d.At
 		request.Revision = f.rule.Revision
@@ -100,15 +103,17 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (ver
 			return verdict{}, err
 		case to.Behind:
 			return verdict{}, errBehind
+		case to.Skip == SkipLimitReached:
+			return f.withinHours(d, verdict{skip: to.Skip}, to.Zone), nil
 		case to.Skip != "":
 			return verdict{skip: to.Skip, optedOut: to.OptedOut, incomplete: to.Incomplete}, nil
 		}
-		v.to, userID = to, to.UserID
+		v.to, userID, zone = to, to.UserID, to.Zone
 	}
 	if f.cfg.KnownOnly && entry.Scope != "" && userID == "" {
 		return verdict{skip: SkipAnonymous}, nil
 	}
-	return v, nil
+	return f.withinHours(d, v, zone), nil
 }
 
 // address gives an entity's entry the IDs of its current owner, who may have signed in or changed since.

@@ -52,7 +52,14 @@ type jobCluster struct {
 // simulateJobs runs a test with a destination that has these fields, and no node yet.
 func simulateJobs(t *testing.T, fields string, test func(*jobCluster)) {
 	t.Helper()
+	simulateJobsAt(t, 0, fields, test)
+}
+
+// simulateJobsAt is simulateJobs from a time of the day in UTC.
+func simulateJobsAt(t *testing.T, start time.Duration, fields string, test func(*jobCluster)) {
+	t.Helper()
 	simulateNATS(t, func(t *testing.T) {
+		pass(start)
 		server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
 		testutil.Must(t, err)
 		t.Cleanup(func() {

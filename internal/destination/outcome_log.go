@@ -18,7 +18,7 @@ import (
 // the definitions bucket:
 //
 //	outcomes.<consumer>          the index: the first sequence of each page
-//	outcomes<consumer>.<slot>    a page; slot is its number modulo pagesMax
+//	outcomes<consumer>.<slot>    a page; slot is its number modulo pagesMax, unless the ring has grown
 //
 // Only a stored transition links a sequence to a user, so erasing the transition is
 // enough, and one write covers up to a page of deliveries.
@@ -39,6 +39,11 @@ const (
 type outcomeIndex struct {
 	First  int      `json:"first"` // the number of the oldest page
 	Starts []uint64 `json:"starts"`
+
+	// Only deferred entries set these. Times are Unix milliseconds.
+	Mornings   map[int]int64 `json:"mornings,omitempty"`   // the latest of each marked page, by its number
+	Slots      []int         `json:"slots,omitempty"`      // one for each of Starts, once the ring has grown
+	Overflowed int64         `json:"overflowed,omitempty"` // when deferred entries were last dropped
 }
 
 // pageOf returns the position in Starts of a sequence's page, or -1 if that was dropped.
@@ -47,7 +52,12 @@ func (x *outcomeIndex) pageOf(seq uint64) int {
 	return next - 1
 }
 
-func (x *outcomeIndex) slot(i int) string { return strconv.Itoa((x.First + i) % pagesMax) }
+func (x *outcomeIndex) slot(i int) string {
+	if x.Slots != nil {
+		return strconv.Itoa(x.Slots[i])
+	}
+	return strconv.Itoa((x.First + i) % pagesMax)
+}
 
 // extend starts pages for the sorted entries that do not fit the last page, which holds
 // last. It reports whether it started any.
@@ -67,15 +77,14 @@ func (x *outcomeIndex) extend(last, entries []logEntry) (changed bool) {
 		}
 		end = entries[i].seq
 		if size >= pageEntries {
+			if len(x.Starts) >= pagesMax {
+				x.makeRoom(entries[i].settled)
+			}
 			x.Starts = append(x.Starts, end)
 			size = 0
 			changed = true
 		}
 		size++
-	}
-	if excess := len(x.Starts) - pagesMax; excess > 0 {
-		x.First += excess
-		x.Starts = x.Starts[excess:]
 	}
 	return changed
 }
@@ -90,8 +99,9 @@ type outcomeLog struct {
 
 	flushing sync.Mutex // held during a flush, and taken before mu
 
-	mu        sync.Mutex // guards unflushed; it is not held during a write
-	unflushed []logEntry // at most unflushedMax
+	mu        sync.Mutex // guards the fields below; it is not held during a write
+	unflushed []logEntry // with writing, at most unflushedMax, apart from those that decide a deferral
+	writing   int        // the entries of the running flush
 }
 
 func (s *Service) outcomeLog(durable string) *outcomeLog {
@@ -114,7 +124,11 @@ func (l *outcomeLog) add(outcomes ...outcome) {
 	defer l.mu.Unlock()
 	for _, o := range outcomes {
 		unlogged := o.skip == skipIgnored || o.skip == SkipErased || o.At.IsZero()
-		if unlogged || len(l.unflushed) >= unflushedMax {
+		if unlogged && o.wasDeferred() { // its stored outcome must be replaced
+			o.skip, unlogged = SkipSuperseded, false
+		}
+		full := len(l.unflushed)+l.writing >= unflushedMax && !o.decidesDeferral()
+		if unlogged || full {
 			continue
 		}
 		l.unflushed = append(l.unflushed, logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, ending: o.ending()})
@@ -122,12 +136,20 @@ func (l *outcomeLog) add(outcomes ...outcome) {
 	}
 }
 
+// decidesDeferral reports whether the loss of an outcome would lose or repeat a message. While the log cannot be
+// written, no deferral is acknowledged and no scan begins, which bounds them.
+func (o *outcome) decidesDeferral() bool { return o.skip == QuietHours || o.wasDeferred() }
+
 // ending returns what the log keeps of an outcome.
 func (o *outcome) ending() ending {
 	switch {
+	case o.skip == QuietHours:
+		return ending{Outcome: OutcomePending, Reason: string(o.skip), Deferral: o.deferTo}
 	case o.skip != "":
 		guest := o.openFor > 0 && o.UserID == ""
-		return ending{Outcome: OutcomeSkipped, Reason: string(o.skip), OpenFor: o.openFor, Guest: guest}
+		e := ending{Outcome: OutcomeSkipped, Reason: string(o.skip), OpenFor: o.openFor, Guest: guest}
+		e.Nights = o.deferral.Nights
+		return e
 	case o.failure != "":
 		return ending{Outcome: OutcomeFailed, Reason: o.failure}
 	}
@@ -161,13 +183,16 @@ func (l *outcomeLog) start(ctx context.Context) (stop func()) {
 }
 
 // sync returns when the added entries are stored. It gives up after callTimeout, so that a log which cannot be
-// written stops no campaign.
-func (l *outcomeLog) sync(ctx context.Context) {
+// written stops no campaign, and then returns false.
+func (l *outcomeLog) sync(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for !l.flush(ctx) && retry.Sleep(ctx, flushEvery) == nil {
-		continue
+	for !l.flush(ctx) {
+		if retry.Sleep(ctx, flushEvery) != nil {
+			return false
+		}
 	}
+	return true
 }
 
 // flush stores the added entries, and reports whether it has. After a failure it keeps those that it has not stored.
@@ -176,7 +201,7 @@ func (l *outcomeLog) flush(ctx context.Context) bool {
 	defer l.flushing.Unlock()
 	l.mu.Lock()
 	entries := l.unflushed
-	l.unflushed = nil
+	l.unflushed, l.writing = nil, len(entries)
 	l.mu.Unlock()
 	if len(entries) == 0 {
 		return true
@@ -188,12 +213,12 @@ func (l *outcomeLog) flush(ctx context.Context) bool {
 	for n := 0; n < swapAttemptsMax && errors.Is(err, bus.ErrRecordChanged); n++ {
 		entries, err = l.store(ctx, entries)
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writing = 0
 	if err != nil {
 		l.log.Debug("delivery outcomes were not stored; retrying", "consumer", l.name, "err", err)
-		l.mu.Lock()
-		defer l.mu.Unlock()
 		l.unflushed = append(entries, l.unflushed...)
-		l.unflushed = l.unflushed[:min(len(l.unflushed), unflushedMax)]
 		notify(l.added)
 	}
 	return err == nil
@@ -229,8 +254,13 @@ func (l *outcomeLog) reserve(ctx context.Context, entries []logEntry) (*outcomeI
 	if err != nil && !errors.Is(err, errPageDamaged) {
 		return nil, err
 	}
-	if !index.extend(last, entries) {
+	overflowed := index.Overflowed
+	extended := index.extend(last, entries)
+	if marked := index.mark(entries); !marked && !extended {
 		return index, nil
+	}
+	if index.Overflowed != overflowed {
+		l.log.Error("too many messages wait for the morning; the oldest are dropped", "consumer", l.name)
 	}
 	_, err = l.indexes.SwapJSON(ctx, l.name, index, revision)
 	return index, err

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+
+	"github.com/usher-audiences/usher/internal/campaign"
 )
 
 // pageReasonsMax bounds the distinct failure texts of a page. Further failures are
@@ -21,6 +23,8 @@ type ending struct {
 	// OpenFor is for how many milliseconds after its time a skipped entry is tried again. Guest lowers its priority.
 	OpenFor int64 `json:"openFor,omitempty"`
 	Guest   bool  `json:"guest,omitempty"`
+	// Deferral is set for a pending entry, which waits for its channel's hours. A skipped one keeps its Nights.
+	campaign.Deferral
 }
 
 // logEntry is the outcome of one transition. It names no user.

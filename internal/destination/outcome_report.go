@@ -28,12 +28,13 @@ type Entry struct {
 	At, Stored int64 // Unix milliseconds
 	Changed    bool  // a carried value changed, and the membership continued
 	Current    bool  // it is the last transition of its membership record
+	Left       bool  // the next transition has ended the membership, and not moved it
 }
 
 // EntryOutcome is what became of an [Entry] at one destination.
 type EntryOutcome struct {
 	Outcome Outcome
-	Skip    Skip
+	Skip    Skip  // also QuietHours, for a pending entry
 	Open    bool  // the skipped entry is still tried again
 	Settled int64 // Unix milliseconds, of a delivery or a failure
 }
@@ -93,6 +94,10 @@ func (o *Outcomes) Each(ctx context.Context, entries []Entry, visit func(entry i
 		}
 		j, found := slices.BinarySearchFunc(page, logEntry{seq: e.Seq}, bySequence)
 		switch found = found && page[j].at == e.At; {
+		case found && page[j].isDeferred() && e.Left: // as the morning's check will find
+			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: SkipLeft})
+		case found && page[j].isDeferred():
+			visit(i, EntryOutcome{Outcome: OutcomePending, Skip: QuietHours})
 		case found && page[j].Outcome == OutcomeSkipped:
 			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: Skip(page[j].Reason), Open: o.open.until(&page[j]) > 0})
 		case found:
@@ -157,6 +162,9 @@ func (s *Service) Activity(ctx context.Context, name string) (*Activity, error) 
 			return nil, err
 		}
 		for _, e := range page {
+			if e.isDeferred() {
+				continue
+			}
 			countByMinute(minutes, e)
 			if len(latest) < recentMax || e.settled > latest[recentMax-1].settled {
 				latest = append(latest, e)

@@ -48,7 +48,10 @@ type Delivery struct {
 	At          time.Time            `json:"at" doc:"The time of the transition."`
 	Outcome     Outcome              `json:"outcome" enum:"pending,delivered,skipped,failed" doc:"A failed delivery is a dead letter."`
 	SettledAt   time.Time            `json:"settledAt,omitzero" doc:"When it was delivered, was skipped or failed."`
-	Reason      string               `json:"reason,omitempty" doc:"The skip reason, or the error."`
+	Reason      string               `json:"reason,omitempty" doc:"The skip reason, or the error. A pending message that waits for its channel's hours has quiet_hours."`
+	DueAt       time.Time            `json:"dueAt,omitzero" doc:"For quiet_hours: when the hours begin."`
+	Zone        string               `json:"zone,omitempty" doc:"For quiet_hours: the IANA time zone in which the hours were read."`
+	Deferred    bool                 `json:"deferred,omitempty" doc:"The message waited for its channel's hours before it was skipped."`
 	OpenUntil   time.Time            `json:"openUntil,omitzero" doc:"For a campaign's skipped entry that is still open: until when it is tried again."`
 	Ownerless   bool                 `json:"ownerless,omitempty" doc:"For the skip reason no_address: the entry is that of an entity without an owner."`
 	Exit        *Exit                `json:"exit,omitempty" doc:"For the skip reason left: the exit that cancelled the trigger."`
@@ -63,7 +66,12 @@ func (d *stored) delivery(r *record) Delivery {
 // settled returns a transition with its recorded outcome.
 func (d *stored) settled(r *record, e *logEntry, now time.Time) Delivery {
 	v := d.delivery(r)
+	if e.isDeferred() {
+		v.Reason, v.DueAt, v.Zone = e.Reason, time.UnixMilli(e.Morning).UTC(), e.Zone
+		return v
+	}
 	v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
+	v.Deferred = e.Nights > 0
 	if until := d.openRule(now).until(e); until > 0 {
 		v.OpenUntil = time.UnixMilli(until).UTC()
 	}
@@ -194,6 +202,9 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 		v := d.delivery(r)
 		switch e, recorded := entries[r.seq]; {
 		case recorded:
+			if e.isDeferred() {
+				e.anticipate(exitAfter(r, own))
+			}
 			v = d.settled(r, &e, s.conn.Now())
 		case d.Destination.Mode == preset.Trigger && (r.Type != usher.Entered || r.Cause == usher.CauseChanged):
 			continue
@@ -210,6 +221,14 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 		found = append(found, v)
 	}
 	return found, nil
+}
+
+// anticipate gives a deferred entry the outcome that it will get in the morning, if an exit has cancelled it.
+func (e *logEntry) anticipate(exit *Exit) {
+	if exit != nil && exit.Cause != usher.CauseChanged {
+		e.Outcome, e.Reason = OutcomeSkipped, string(SkipLeft)
+		e.Morning, e.settled = 0, exit.At.UnixMilli()
+	}
 }
 
 // position is how far a destination has come.

@@ -27,7 +27,8 @@ type record struct {
 	predecessor uint64 // sequence of the previous transition on the subject, or 0
 	stored      time.Time
 	data        []byte
-	entry       *record // whose address this exit was given, or nil
+	entry       *record           // whose address this exit was given, or nil
+	deferral    campaign.Deferral // from the outcome log, if the entry has waited there
 }
 
 type summary struct {
@@ -102,6 +103,8 @@ type delivery struct {
 	reopened *openEntry
 	// inPlaceOf is the guest's entry that a campaign sends this one for, or nil.
 	inPlaceOf *record
+	// guestEntered is the time of the guest's entry that this one continues, from which its age counts, or zero.
+	guestEntered time.Time
 
 	waitingSince time.Time // for the other half of an identity merge
 	busy         bool      // in a request
@@ -122,6 +125,9 @@ type delivery struct {
 
 // identity returns the transition whose ID the delivery has.
 func (d *delivery) identity() *record { return cmp.Or(d.inPlaceOf, d.record) }
+
+// acknowledged reports whether the delivery comes from the outcome log, and not from a consumer.
+func (d *delivery) acknowledged() bool { return d.reopened != nil || d.wasDeferred() }
 
 // Skip is the reason why a transition was not sent.
 type Skip string
@@ -149,6 +155,9 @@ const (
 	SkipExcluded     = Skip(campaign.SkipExcluded)     // the recipient is in the channel's exclusion
 	SkipLimitReached = Skip(campaign.SkipLimitReached) // the recipient has had as many messages as the channel allows
 
+	// QuietHours defers a message until its channel's hours. It is reported as pending, and not counted as a skip.
+	QuietHours Skip = "quiet_hours"
+
 	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"
 	// skipSignedIn closes a guest's open entry, which keeps its reason: the user's entry takes its place.
@@ -175,6 +184,7 @@ type outcome struct {
 	skip Skip
 	// openFor is for how many milliseconds after its time a skipped entry stays open, or 0.
 	openFor int64
+	deferTo campaign.Deferral // with QuietHours
 	// failure is stored with the dead letter, where erasure cannot reach it. It
 	// must not quote the transition or the response.
 	failure string

@@ -132,6 +132,9 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 		if wait := s.spacer.wait(d.record, time.Now()); wait > 0 { // rule 35d
 			v = verdict{wait: wait}
 		}
+		if !v.until.IsZero() && !time.Now().Before(v.until) { // night has fallen during the batch's other checks
+			v = verdict{}
+		}
 		if v.send != nil {
 			s.addItem(ctx, &p, d, v)
 		} else {
@@ -143,7 +146,7 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 
 // addItem encodes a delivery that is to be sent, and adds it to the request if it fits.
 func (s *scheduler) addItem(ctx context.Context, p *plan, d *delivery, v verdict) {
-	item, err := s.encode(d, v.send, v.to)
+	item, err := s.encode(d, v)
 	if err != nil {
 		s.unencoded(ctx, p, d, v.send, err)
 		return
@@ -237,7 +240,8 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 
 // encode uses the delivery's own ID even if a later entry is sent in its place,
 // so that the receiver can deduplicate the two.
-func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
+func (s *scheduler) encode(d *delivery, v verdict) (preset.Item, error) {
+	send, to := v.send, v.to
 	asStored := send == d.identity() && to == nil
 	readable := send.Key != ""
 	if s.workers != nil && asStored && readable {
@@ -257,7 +261,7 @@ func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Ite
 		return preset.Item{}, errUnreadable
 	}
 	if encoder, ok := s.sender.(preset.UserEncoder); ok && to != nil {
-		return encoder.EncodeFor(id, t, to.Attributes)
+		return encoder.EncodeUntil(id, t, to.Attributes, v.until)
 	}
 	if initial, ok := s.sender.(preset.InitialEncoder); ok && d.initial {
 		return initial.EncodeInitial(id, t)

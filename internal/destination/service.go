@@ -130,6 +130,7 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	if r.Channel != "" {
 		d.Revision += fmt.Sprint("-", channel.Version)
 		d.rate = s.rateOf(&d.Destination)
+		d.channelUpdated = channel.Updated
 	}
 	if at := d.channelState.At; !at.IsZero() {
 		d.Revision += fmt.Sprint("-", at.UnixNano())

@@ -35,6 +35,7 @@ type Counts struct {
 	DeadLettered uint64          `json:"deadLettered" doc:"Transitions that became dead letters."`
 	Gaps         uint64          `json:"gaps" doc:"Times that a user's transitions were dropped before the destination read them."`
 	Skipped      map[Skip]uint64 `json:"skipped,omitempty" doc:"Transitions that were not sent, by reason."`
+	Deferred     uint64          `json:"deferred,omitempty" doc:"Messages that were put off until their channel's hours. They are not in pending, and later count as delivered, skipped or dead-lettered."`
 
 	LastError   string    `json:"lastError,omitempty" doc:"The latest failure."`
 	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
@@ -106,6 +107,9 @@ func (t *tally) settle(outcomes []outcome) {
 		for _, o := range outcomes {
 			switch {
 			case o.skip == skipIgnored:
+			case o.skip == QuietHours && o.wasDeferred(): // its first night was counted
+			case o.skip == QuietHours:
+				c.Deferred++
 			case o.skip != "" && o.reopened != nil: // its first skip was counted
 			case o.skip != "":
 				if c.Skipped == nil {

@@ -59,6 +59,8 @@ type term struct {
 	began time.Time
 	held  map[uint64]*delivery // unacknowledged, by stream sequence
 	busy  time.Time            // when it last had work
+	// delivered is the highest stream sequence that the consumer is known to have delivered.
+	delivered uint64
 
 	// These are reserved at the host until the term ends.
 	payloads int // the bytes of the bodies in held
@@ -226,6 +228,7 @@ func (s *subscription) hold(t *term, d *delivery) {
 		t.payloads += d.size
 	}
 	t.held[d.seq] = d
+	t.delivered = max(t.delivered, d.seq)
 	t.busy = d.arrived
 	if t.active() && !t.crowded && t.halfFull() {
 		t.crowded = true
@@ -259,6 +262,9 @@ func (s *subscription) schedule(t *term, d *delivery) {
 	}
 	if d.subject == s.summonsSubject() {
 		skip = skipIgnored
+		if open := t.scheduler.open; open != nil { // a redrive may have deferred entries
+			open.deferred.scanBy(d.arrived.UnixMilli())
+		}
 	}
 	if skip == "" {
 		t.scheduler.add(d)

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
@@ -33,7 +35,7 @@ var pathPattern = regexp.MustCompile(`^[^.]+(\.[^.]+)*$`)
 func channelFields() []string {
 	return []string{
 		"description", "to", "url", "params", "secret", "credentials", "headers", "rate", "batch", "concurrency", "attempts", "map",
-		"address", "consent", "exclude", "limit", "test_addresses",
+		"address", "consent", "exclude", "limit", "send_during", "test_addresses",
 	}
 }
 
@@ -53,6 +55,9 @@ func ChannelResource() control.Kind {
 		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined), Listed: listed(cfg.Name, joined.Policy)}
 		spec.OnFinalize = onFinalize(&joined)
 		spec.Warnings = append(spec.Warnings, limitWarnings(control.KindChannel, cfg.Name, file, src)...)
+		if cfg.Policy.Hours != nil {
+			spec.CheckLevel = checkHoursLevel
+		}
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))
 		}
@@ -84,6 +89,8 @@ func (r *reader) policyField(cfg *preset.Config, name string, n *yaml.Node) {
 		given := r.members(n, "limit, such as {count: 2, within: 7d},", "count", "within")
 		p.Limit = r.whole(given["count"], "limit.count", 1, audience.CapCountMax)
 		p.Within = r.duration(given["within"], "limit.within")
+	case "send_during":
+		p.Hours = r.hours(n, name)
 	case "test_addresses":
 		if n.Decode(&p.TestAddresses) != nil || slices.Contains(p.TestAddresses, "") {
 			r.reportf(n, "test_addresses must be a list of addresses")
@@ -91,6 +98,32 @@ func (r *reader) policyField(cfg *preset.Config, name string, n *yaml.Node) {
 	default:
 		r.field(cfg, name, n)
 	}
+}
+
+// hours reads the mapping of a time condition.
+func (r *reader) hours(n *yaml.Node, name string) *audience.TimeOfDay {
+	before := len(r.diags)
+	fields := r.object(r.mapping(n, name+", such as {hour: {gte: 9, lt: 21}, tz: UTC},", 0), name, 0)
+	if len(r.diags) > before {
+		return nil
+	}
+	src, _ := outbound.JSON(written(fields)) // the reader returns only values that JSON can hold
+	hours, err := audience.ParseHours(name, src)
+	if found, ok := errors.AsType[audience.Diagnostics](err); ok {
+		for _, d := range found {
+			r.add(audience.Diagnostic{Place: r.place(n), Message: d.Message, Remedy: d.Remedy})
+		}
+	} else if err != nil {
+		r.reportf(n, "%v", err)
+	}
+	return hours
+}
+
+func checkHoursLevel(at level.Level) error {
+	if at.HasTiming() {
+		return nil
+	}
+	return at.Refuse("send_during")
 }
 
 // members reads a mapping of scalars with known keys. A missing one is an empty node at the mapping's place.

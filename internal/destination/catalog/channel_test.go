@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -61,6 +63,12 @@ func TestBadChannelsAndCampaignsAreRefused(t *testing.T) {
 		{mailChannel + "limit: {count: 2}", review, "limit.within must be a duration"},
 		{mailChannel + "limit: {within: 1d}", review, "limit.count must be a whole number from 1 to 100"},
 		{mailChannel + "limit: {count: 1, within: 1d, per: user}", review, `unknown field "per"`},
+		{mailChannel + "send_during: 9-21", review, "send_during, such as"},
+		{mailChannel + "send_during: {}", review, "send_during"},
+		{mailChannel + "send_during: {hours: {gte: 9}}", review, `"hours"`},
+		{mailChannel + "send_during: {hour: {gte: 21, lt: 9}}", review, "send_during"},
+		{mailChannel + "send_during: {hour: {gte: 9}, tz: Paris}", review, `"Paris"`},
+		{mailChannel, review + "send_during: {hour: {gte: 9}}", "send_during is a field of the channel"},
 		{mailChannel + "test_addresses: a@example.com", review, "must be a list"},
 		{mailChannel + "map: {to: {formula: data.email}}", review, "to is the address"},
 		{mailChannel + "map: {to: {formula: userId}}", review, "to is the address"},
@@ -178,5 +186,21 @@ func TestSchemaHasTheFieldsOfChannelsAndCampaigns(t *testing.T) {
 	got = schema.Definitions.Destination.Dependencies["channel"].PropertyNames.Enum
 	if want := append([]string{Kind}, campaignFields()...); !slices.Equal(got, want) {
 		t.Errorf("a campaign: got %v, want %v", got, want)
+	}
+}
+
+func TestHoursAreStoredAndNeedFinalizing(t *testing.T) {
+	t.Parallel()
+	const channel = mailChannel + "send_during: {hour: {gte: 9, lt: 21}, weekday: [mon], tz: {trait: timezone, else: Europe/Paris}}"
+	cfg, err := joined(channel, "audience: review")
+	testutil.Must(t, err)
+	if got, want := cfg.Policy.Hours.TimeZone(), (audience.TimeZone{Trait: "timezone", Name: "Europe/Paris"}); got != want {
+		t.Errorf("the zone: got %v, want %v", got, want)
+	}
+	spec, err := ChannelResource().Parse("f", []byte("{channel: email, "+channel+"}"))
+	testutil.Must(t, err)
+	testutil.Must(t, spec.CheckLevel(level.Newest))
+	if err := spec.CheckLevel(level.Base); !errors.Is(err, level.ErrNotFinalized) {
+		t.Errorf("before finalizing: got %v, want %v", err, level.ErrNotFinalized)
 	}
 }

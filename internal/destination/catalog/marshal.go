@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"encoding/json"
 	"math"
 	"strconv"
 
@@ -40,6 +41,7 @@ type document struct {
 	Consent       string            `json:"consent,omitempty"`
 	Exclude       usher.AudienceKey `json:"exclude,omitempty"`
 	Limit         any               `json:"limit,omitempty"`
+	SendDuring    json.RawMessage   `json:"send_during,omitempty"`
 	TestAddresses []string          `json:"test_addresses,omitempty"`
 }
 
@@ -71,6 +73,9 @@ func Marshal(cfg preset.Config) []byte {
 	if p := cfg.Policy; p != nil {
 		d.Name, d.Channel, d.Mode = "", cfg.Name, ""
 		d.Address, d.Consent, d.Exclude, d.TestAddresses = p.Address, p.Consent, p.Exclude, p.TestAddresses
+		if p.Hours != nil {
+			d.SendDuring = p.Hours.HoursJSON()
+		}
 		if p.Limit > 0 {
 			d.Limit = map[string]any{"count": p.Limit, "within": audience.Millis(p.Within.Milliseconds()).String()}
 		}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"golang.org/x/net/http/httpguts"
@@ -123,9 +124,14 @@ func (e *Encoder) Encode(id string, t *usher.Transition) (preset.Item, error) {
 	return e.EncodeFor(id, t, nil)
 }
 
-// EncodeFor implements [preset.UserEncoder].
+// EncodeFor is Encode with the recipient's attributes.
 func (e *Encoder) EncodeFor(id string, t *usher.Transition, user usher.Values) (preset.Item, error) {
-	return e.encode(&mapping.Input{ID: id, Transition: t, User: user}, Message{})
+	return e.EncodeUntil(id, t, user, time.Time{})
+}
+
+// EncodeUntil implements [preset.UserEncoder].
+func (e *Encoder) EncodeUntil(id string, t *usher.Transition, user usher.Values, until time.Time) (preset.Item, error) {
+	return e.encode(&mapping.Input{ID: id, Transition: t, User: user}, Message{Until: until})
 }
 
 // ReadsAttributes implements [preset.UserEncoder].

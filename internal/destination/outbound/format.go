@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -57,6 +58,8 @@ type Message struct {
 	Header map[string]string
 	// Initial is set for an entry that is sent because of `from: members`.
 	Initial bool
+	// Until replaces the end of max_age on a channel with hours. It is never after nightfall.
+	Until time.Time
 	// Trial is set for the invented entry of a test.
 	Trial *Trial
 	// Parts may be set by Format.Encode; see [preset.Item].

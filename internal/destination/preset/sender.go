@@ -34,8 +34,8 @@ type InitialEncoder interface {
 type UserEncoder interface {
 	// ReadsAttributes reports whether a formula does so.
 	ReadsAttributes() bool
-	// EncodeFor is Encode with those attributes.
-	EncodeFor(id string, t *usher.Transition, user usher.Values) (Item, error)
+	// EncodeUntil is Encode with those attributes. Unless until is zero, the message should not arrive after it.
+	EncodeUntil(id string, t *usher.Transition, user usher.Values, until time.Time) (Item, error)
 }
 
 // Limits are a destination's bounds.

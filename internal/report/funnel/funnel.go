@@ -47,7 +47,7 @@ type Report struct {
 type Stages struct {
 	Destination string                   `json:"destination,omitempty"`
 	Delivered   int                      `json:"delivered"`
-	Pending     int                      `json:"pending" doc:"Not yet attempted, or waiting for a retry."`
+	Pending     int                      `json:"pending" doc:"Not yet attempted, or waiting for a retry or for the channel's hours."`
 	Failed      int                      `json:"failed" doc:"A dead letter that no redrive has delivered."`
 	Unrecorded  int                      `json:"unrecorded" doc:"The outcome was lost in a crash, or it or the entry is no longer kept."`
 	NoAddress   int                      `json:"noAddress"`
@@ -55,6 +55,7 @@ type Stages struct {
 	Earlier     int                      `json:"earlier" doc:"They entered before the destination was added, or there is none."`
 
 	Open       int `json:"open" doc:"Not a stage: the skipped users, and those without an address, whose entry is still tried again."`
+	QuietHours int `json:"quietHours" doc:"Not a stage: the pending users whose message waits for the channel's hours."`
 	Deliveries int `json:"deliveries" doc:"Not a stage: the delivered entries, of which a user can have several."`
 	Converted  int `json:"converted" doc:"Not a stage: the delivered users who have converted."`
 }
@@ -85,7 +86,7 @@ func resultOf(o destination.EntryOutcome) result {
 	case o.Outcome == destination.OutcomeDelivered:
 		return result{stage: delivered}
 	case o.Outcome == destination.OutcomePending:
-		return result{stage: pending}
+		return result{stage: pending, skip: o.Skip}
 	case o.Outcome == destination.OutcomeFailed:
 		return result{stage: failed}
 	case o.Outcome == destination.OutcomeUnrecorded:
@@ -276,6 +277,9 @@ func (s *Stages) count(p *population, users []int32, results []result, others in
 			}
 		case pending:
 			s.Pending++
+			if r.skip == destination.QuietHours {
+				s.QuietHours++
+			}
 		case failed:
 			s.Failed++
 		case unrecorded:

@@ -135,6 +135,7 @@ func (p *population) add(t *transition, seq uint64, stored time.Time) {
 	u, changed := &p.users[i], t.Cause == membership.CauseChanged
 	u.anonymous = t.UserID == ""
 	if u.entry != none {
+		p.entries[u.entry].Left = !changed && t.MergedWith == ""
 		p.entries[u.entry].Current, u.entry = false, none
 	}
 	switch {

@@ -68,7 +68,7 @@ func encode(m *outbound.Message, maxAge time.Duration) ([]byte, error) {
 		return nil, err
 	}
 	if maxAge > 0 {
-		setLifetime(message, m.At.Add(maxAge))
+		setLifetime(message, cmp.Or(m.Until, m.At.Add(maxAge)))
 	}
 	size := 0
 	for _, field := range []string{"data", "notification"} {

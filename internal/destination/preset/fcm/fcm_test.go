@@ -280,6 +280,23 @@ func TestLifetime(t *testing.T) {
 	}
 }
 
+func TestLifetimeFollowsAChannelsHours(t *testing.T) {
+	t.Parallel()
+	s := newGoogle(t).subject()
+	s.Config.MaxAge = time.Hour
+	r, transition := s.Start(t), conformance.Transition(t, usher.Entered, "device", nil)
+	synctest.Test(t, func(t *testing.T) {
+		transition.At = time.Now().Add(-10 * time.Hour)
+		item, err := r.Sender.EncodeUntil("id", transition, nil, time.Now().Add(time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := decode(t, item).Message.Android.TTL; got != "60s" {
+			t.Errorf("got %s, want 60s", got)
+		}
+	})
+}
+
 func TestRefusal(t *testing.T) {
 	t.Parallel()
 	r := newGoogle(t).subject().Start(t)

@@ -118,6 +118,7 @@ func common(m *outbound.Message, kind string) map[string]any {
 	call := map[string]any{
 		"type": kind, "messageId": m.ID, "timestamp": m.Time(),
 		"context": map[string]any{
+			"active": false, // the user did not send it, so it must not open a session or move their "last seen"
 			"personas": map[string]any{
 				"computation_class": "audience", "computation_id": string(m.Audience), "computation_key": string(m.Audience),
 			},

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -61,7 +62,7 @@ func TestCalls(t *testing.T) {
 	t.Parallel()
 	transition := conformance.Transition(t, usher.Entered, "ann", map[string]any{"email": "ann@example.com"})
 	common := `"userId": "ann", "messageId": "` + transition.ID() + `-e3b0c44298fc", "timestamp": "2026-11-23T10:00:00.123Z",
-		"context": {"personas": {"computation_class": "audience", "computation_id": "cart", "computation_key": "cart"},
+		"context": {"active": false, "personas": {"computation_class": "audience", "computation_id": "cart", "computation_key": "cart"},
 			"usher": {"cause": "deadline", "position": "1795428000123-48213-0"}}`
 	subject("", nil).Start(t).Deliver(transition).Equal(t, `{"batch": [{"type": "track", "event": "Audience Entered",
 		"properties": {"audience_key": "cart", "cart": true, "cause": "deadline", "position": "1795428000123-48213-0"}, `+common+`}]}`)
@@ -121,5 +122,14 @@ func TestOnlyTheDefaultRateCountsCalls(t *testing.T) {
 		if got := limits.RequestRate(limits.Items); got != want {
 			t.Errorf("rate %v: got %v full batches a second, want %v", rate, got, want)
 		}
+	}
+}
+
+func TestMappingCanMakeACallActive(t *testing.T) {
+	t.Parallel()
+	mapped := map[string]any{"context": map[string]any{"active": true}}
+	call := subject("", mapped).Start(t).Deliver(conformance.Transition(t, usher.Entered, "ann", nil))
+	if got := string(call.Body); !strings.Contains(got, `"active":true`) || !strings.Contains(got, `"usher":`) {
+		t.Errorf("got %s, want context.active true beside context.usher", got)
 	}
 }

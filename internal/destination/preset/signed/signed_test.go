@@ -58,7 +58,7 @@ func TestSegmentBody(t *testing.T) {
 		"type": "track", "event": "Audience Exited", "anonymousId": "anon-1", "messageId": "`+transition.ID()+`",
 		"timestamp": "2026-11-23T10:00:00.123Z",
 		"properties": {"audience_key": "cart", "cart": false, "cause": "deadline", "position": "1795428000123-48213-0"},
-		"context": {"personas": {"computation_class": "audience", "computation_id": "cart", "computation_key": "cart"},
+		"context": {"active": false, "personas": {"computation_class": "audience", "computation_id": "cart", "computation_key": "cart"},
 			"usher": {"cause": "deadline", "position": "1795428000123-48213-0"}}}`)
 }
 

@@ -54,7 +54,7 @@ which the other hosts and all clients reach it. No host is contacted.
   HOST/       that host's NATS server and node, with systemd units
   node/       further nodes, which run without a server
   operator/   your credentials, for --config
-  clients/    credentials of gateways, producers, subscribers and NATS tools
+  clients/    credentials of your applications, gateways and NATS tools
   authority/  the CA's key and all passwords; give it to no host
 
 Repeating the command adds missing files and new hosts. It never overwrites a

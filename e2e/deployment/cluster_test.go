@@ -151,6 +151,7 @@ func (s *site) checkRoles() {
 	s.t.Helper()
 	const publish = `publish ben {"event":"Viewed"} --config prod/clients/`
 	s.run(publish + "producer")
+	s.run(publish + "backend")
 	if p := s.start(publish + "subscriber"); p.End(s.t) == 0 || !strings.Contains(p.Err.String(), "permissions") {
 		s.t.Errorf("publish as the subscriber: got %q, want a refusal", p.Err)
 	}

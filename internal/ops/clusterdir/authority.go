@@ -49,15 +49,23 @@ const (
 	gatewayPassword    = "USHER_GATEWAY_PASSWORD"
 	producerPassword   = "USHER_PRODUCER_PASSWORD"
 	subscriberPassword = "USHER_SUBSCRIBER_PASSWORD"
+	backendPassword    = "USHER_BACKEND_PASSWORD"
 	systemPassword     = "USHER_SYSTEM_PASSWORD"
 	routePassword      = "USHER_NATS_ROUTE_PASSWORD"
 )
 
 var alphanumeric = regexp.MustCompile(`^[a-zA-Z0-9]+$`)
 
-func passwordVariables() []string {
-	return []string{nodePassword, operatorPassword, gatewayPassword, producerPassword, subscriberPassword, systemPassword, routePassword}
+func passwordVariables(backend bool) []string {
+	all := []string{nodePassword, operatorPassword, gatewayPassword, producerPassword, subscriberPassword, systemPassword, routePassword}
+	if backend {
+		all = append(all, backendPassword)
+	}
+	return all
 }
+
+// hasBackend is false for a cluster from before that user. Its added hosts must have the accounts of the others.
+func (s *secrets) hasBackend() bool { return s.Passwords[backendPassword] != "" }
 
 // createAuthority generates the secrets in a new or empty directory. Any other may hold the folders of a
 // cluster, which new secrets would not match.
@@ -76,7 +84,7 @@ func createAuthority(cfg Config) (*authority, error) {
 		layout:  layout{Hosts: cfg.Hosts, Partitions: cmp.Or(cfg.Partitions, DefaultPartitions)},
 		secrets: secrets{Passwords: make(map[string]string), SecretsKey: cmp.Or(cfg.SecretsKey, rand.Text()+rand.Text())},
 	}
-	for _, variable := range passwordVariables() {
+	for _, variable := range passwordVariables(true) {
 		a.Passwords[variable] = rand.Text()
 	}
 	var keyText []byte
@@ -139,7 +147,7 @@ func readJSON(path string, into any) error {
 
 // validate checks what was read, because it is written into configuration files.
 func (a *authority) validate() (err error) {
-	for _, variable := range passwordVariables() {
+	for _, variable := range passwordVariables(a.hasBackend()) {
 		if !alphanumeric.MatchString(a.Passwords[variable]) {
 			return fmt.Errorf("%s: %s must consist of letters and digits", secretsFile, variable)
 		}

@@ -83,6 +83,7 @@ func TestSecretsReachOnlyTheirOwners(t *testing.T) {
 		a.Passwords[gatewayPassword]:    hosts + " clients/gateway",
 		a.Passwords[producerPassword]:   hosts + " clients/producer",
 		a.Passwords[subscriberPassword]: hosts + " clients/subscriber",
+		a.Passwords[backendPassword]:    hosts + " clients/backend",
 		a.Passwords[systemPassword]:     hosts + " clients/system",
 	} {
 		holders := make(map[string]bool)

@@ -44,6 +44,9 @@ func (a *authority) folders() []folder {
 	client := func(user, password string) folder {
 		return folder{path: filepath.Join(clientsFolder, user), user: user, password: password}
 	}
+	if a.hasBackend() {
+		all = append(all, client("backend", backendPassword))
+	}
 	return append(all,
 		folder{path: NodeFolder, user: nodeUser, password: nodePassword},
 		folder{path: OperatorFolder, user: "operator", password: operatorPassword},

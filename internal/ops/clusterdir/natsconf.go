@@ -37,7 +37,11 @@ func (a *authority) serverFiles(host Host, payload string) ([]file, error) {
 		if err != nil {
 			return nil, err
 		}
-		text, err := fillIn(string(source), values)
+		text := string(source)
+		if a.hasBackend() {
+			text = withBackend(name, text)
+		}
+		text, err = fillIn(text, values)
 		if err != nil {
 			return nil, fmt.Errorf("deploy/nats/%s: %w", name, err)
 		}

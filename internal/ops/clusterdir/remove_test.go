@@ -23,7 +23,7 @@ func TestRemovalChangesOnlyTheListsOfServers(t *testing.T) {
 		text := contents(t, cfg.Dir)["node/usher.env"] + own
 		testutil.Must(t, os.WriteFile(filepath.Join(cfg.Dir, edited), []byte(text), private))
 
-		for _, want := range []int{12, 0} {
+		for _, want := range []int{13, 0} {
 			removal, err := PlanRemoval(cfg.Dir, host)
 			testutil.Must(t, err)
 			got, err := removal.Apply()

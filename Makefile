@@ -395,6 +395,13 @@ zones: ## give the unreleased level IANA's newest time zones; needs Python
 	python3 -m pip download --quiet --no-deps --only-binary :all: --dest bin/tzdata tzdata
 	$(GO) run ./internal/ops/zoneupdate rules/audience/zoneinfo.zip bin/tzdata/*.whl rules/audience/zoneinfo_23.zip
 
+.PHONY: crawlers
+crawlers: ## update the list of crawlers; needs Python
+	rm -rf bin/crawlers
+	python3 -m pip download --quiet --no-deps --only-binary :all: --dest bin/crawlers crawler-user-agents
+	python3 internal/tracker/useragent/crawlers/update.py bin/crawlers/*.whl
+	$(GO) test ./internal/tracker/useragent
+
 .PHONY: unit
 unit: unit-smoke unit-rest ## every test outside e2e
 

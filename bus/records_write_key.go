@@ -31,6 +31,13 @@ type WriteKey struct {
 	ParseUserAgent bool `json:"parseUserAgent,omitempty"`
 	// DropCrawlers drops events whose user agent is a crawler's.
 	DropCrawlers bool `json:"dropCrawlers,omitempty"`
+	// DropEchoes drops the calls that have context.usher, which Usher's own destinations have sent.
+	DropEchoes bool `json:"dropEchoes,omitempty"`
+	// CopyTimezone copies context.timezone into the trait timezone, in identify calls with a userId or traits.
+	CopyTimezone bool `json:"copyTimezone,omitempty"`
+	// Background names the track events that get context.active: false, so that they open no session. A name may
+	// end in an asterisk. "identify" and "group" stand for such calls without an anonymousId, page or device.
+	Background []string `json:"background,omitempty"`
 	// ServerOnly names track events that are dropped if they come with this key. A
 	// name that ends in an asterisk matches every name with that prefix.
 	ServerOnly []string `json:"serverOnly,omitempty"`

@@ -115,6 +115,7 @@ services:
       USHER_TLS_CERT: /etc/usher/tls/server.pem
       USHER_TLS_KEY: /etc/usher/tls/server-key.pem
       USHER_GATEWAY: 0.0.0.0:8080
+      USHER_GATEWAY_COUNTRY_HEADER: ${USHER_COUNTRY_HEADER:-}
       TZ:
     ports:
       - 127.0.0.1:4222:4222
@@ -181,6 +182,7 @@ services:
       USHER_NATS: *servers
       USHER_USER: gateway
       USHER_PASSWORD: ${USHER_GATEWAY_PASSWORD:-}
+      USHER_COUNTRY_HEADER: ${USHER_COUNTRY_HEADER:-}
     ports: ["127.0.0.1:8090:8080"]
 
   prometheus:

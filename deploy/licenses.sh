@@ -23,4 +23,8 @@ parser=github.com/ua-parser/uap-go
 mkdir -p "$folder/modules/$parser"
 cp -f "$(go list -m -f '{{.Dir}}' "$parser")/LICENSE" "$folder/modules/$parser"
 
+# The list of crawlers is embedded data.
+mkdir -p "$folder/crawler-user-agents"
+cp -f internal/tracker/useragent/crawlers/LICENSE "$folder/crawler-user-agents"
+
 chmod -R u+w,a+rX "$folder" # the module cache is read-only

@@ -1488,18 +1488,30 @@ components:
     CreateKeyRequest:
       additionalProperties: false
       properties:
+        background:
+          description: "This server key's calls that open no session: events, identify or group. Needs level 23."
+          items:
+            type: string
+          maxItems: 1000
+          type: array
         consent:
           description: Consent categories that each event must grant.
           items:
             type: string
           maxItems: 1000
           type: array
+        copyTimezone:
+          description: Copy an identify call's context.timezone into the trait timezone. Needs level 23.
+          type: boolean
         deduplicateBy:
           description: A property. A user's events that share their name and its value count once. Empty is none.
           examples:
             - order_id
           type: string
         dropCrawlers:
+          type: boolean
+        dropEchoes:
+          description: Drop the calls that Usher's destinations have sent. Needs level 23.
           type: boolean
         name:
           maxLength: 64
@@ -1564,12 +1576,21 @@ components:
     CreatedKey:
       additionalProperties: false
       properties:
+        background:
+          description: "This server key's calls that open no session: events, identify or group. Needs level 23."
+          items:
+            type: string
+          maxItems: 1000
+          type: array
         consent:
           description: Consent categories that each event must grant.
           items:
             type: string
           maxItems: 1000
           type: array
+        copyTimezone:
+          description: Copy an identify call's context.timezone into the trait timezone. Needs level 23.
+          type: boolean
         created:
           format: date-time
           type: string
@@ -1580,10 +1601,18 @@ components:
           type: string
         dropCrawlers:
           type: boolean
+        dropEchoes:
+          description: Drop the calls that Usher's destinations have sent. Needs level 23.
+          type: boolean
         key:
           type: string
         name:
           type: string
+        notes:
+          description: Side effects of the options that this request has set.
+          items:
+            type: string
+          type: array
         origins:
           description: The pages that may use the key; none means all.
           examples:
@@ -3186,9 +3215,23 @@ components:
         - value
         - share
       type: object
+    KeyDefaults:
+      additionalProperties: false
+      properties:
+        public:
+          $ref: "#/components/schemas/KeyOptions"
+        server:
+          $ref: "#/components/schemas/KeyOptions"
+      required:
+        - public
+        - server
+      type: object
     KeyList:
       additionalProperties: false
       properties:
+        defaults:
+          $ref: "#/components/schemas/KeyDefaults"
+          description: The options of a new key, at the installation's level.
         keys:
           items:
             $ref: "#/components/schemas/WriteKey"
@@ -3197,22 +3240,35 @@ components:
           type: string
       required:
         - keys
+        - defaults
       type: object
     KeyOptions:
       additionalProperties: false
       properties:
+        background:
+          description: "This server key's calls that open no session: events, identify or group. Needs level 23."
+          items:
+            type: string
+          maxItems: 1000
+          type: array
         consent:
           description: Consent categories that each event must grant.
           items:
             type: string
           maxItems: 1000
           type: array
+        copyTimezone:
+          description: Copy an identify call's context.timezone into the trait timezone. Needs level 23.
+          type: boolean
         deduplicateBy:
           description: A property. A user's events that share their name and its value count once. Empty is none.
           examples:
             - order_id
           type: string
         dropCrawlers:
+          type: boolean
+        dropEchoes:
+          description: Drop the calls that Usher's destinations have sent. Needs level 23.
           type: boolean
         origins:
           description: The pages that may use the key; none means all.
@@ -5856,12 +5912,21 @@ components:
     WriteKey:
       additionalProperties: false
       properties:
+        background:
+          description: "This server key's calls that open no session: events, identify or group. Needs level 23."
+          items:
+            type: string
+          maxItems: 1000
+          type: array
         consent:
           description: Consent categories that each event must grant.
           items:
             type: string
           maxItems: 1000
           type: array
+        copyTimezone:
+          description: Copy an identify call's context.timezone into the trait timezone. Needs level 23.
+          type: boolean
         created:
           format: date-time
           type: string
@@ -5872,8 +5937,16 @@ components:
           type: string
         dropCrawlers:
           type: boolean
+        dropEchoes:
+          description: Drop the calls that Usher's destinations have sent. Needs level 23.
+          type: boolean
         name:
           type: string
+        notes:
+          description: Side effects of the options that this request has set.
+          items:
+            type: string
+          type: array
         origins:
           description: The pages that may use the key; none means all.
           examples:
@@ -9889,7 +9962,7 @@ paths:
       summary: List write keys
       x-scope: admin
     post:
-      description: Only this response has the key and its secret.
+      description: Only this response has the key and its secret. Options that are not given have the defaults that the list of keys shows.
       operationId: create-key
       requestBody:
         content:

@@ -20,12 +20,17 @@ func (discard) Ingest(context.Context, []bus.Event) error { return nil }
 // the network and the log.
 func BenchmarkPageCall(b *testing.B) {
 	page := recordings(b)["analytics-next-page"].Body
-	options := fixedKey{ParseUserAgent: true, DropCrawlers: true}
+	parses, drops := fixedKey{ParseUserAgent: true}, fixedKey{DropCrawlers: true}
 	for _, c := range []struct {
 		name     string
 		key      fixedKey
 		distinct bool
-	}{{"plain", fixedKey{}, false}, {"known-user-agent", options, false}, {"new-user-agent", options, true}} {
+	}{
+		{"plain", fixedKey{}, false},
+		{"known-user-agent", parses, false},
+		{"new-user-agent", parses, true},
+		{"crawler-check", drops, true},
+	} {
 		b.Run(c.name, func(b *testing.B) {
 			g := newGateway(b, gateway.Config{Log: discard{}, Keys: c.key})
 			send := func(body string) {

@@ -141,7 +141,7 @@ func (g *Gateway) source(r *http.Request, key *Key, kind string, received time.T
 		Type: kind, ReceivedAt: received.UnixMilli(), UserAgent: agent, NewMessageID: rand.Text,
 		// Browsers write a new sentAt each time.
 		Retried: r.Header.Get("X-Retry-Count") != "" && r.Header.Get("Origin") == "",
-		Public:  key.Public, KeepAddress: g.cfg.Addresses,
+		Public:  key.Public, KeepAddress: g.cfg.Addresses, Country: g.country(r),
 	}
 	if key.Public && g.cfg.Addresses {
 		src.Address = visitorAddress(r)

@@ -20,6 +20,7 @@ import (
 const (
 	reasonConsent    = "no_consent"
 	reasonCrawler    = "crawler"
+	reasonEcho       = "echo"
 	reasonServerOnly = "server_only"
 )
 
@@ -54,6 +55,7 @@ type intake struct {
 	decoder *rules.RuleSet
 	scopes  membership.Scopes
 	agents  userAgents
+	zones   *knownZones
 	decoded rules.Event
 	token   checkedToken // the latest: the events of a batch usually share one
 
@@ -74,7 +76,8 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 		decoder = decoder.WithPlaceholders(g.cfg.Placeholders.Placeholders())
 	}
 	in := &intake{key: key, src: src, decoder: decoder, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
-	in.agents.cache = &g.agents
+	in.agents = userAgents{cache: &g.agents, budget: g.parseBudget}
+	in.zones = &g.zones
 	if follower, ok := g.cfg.Placeholders.(interface{ Scopes() membership.Scopes }); ok {
 		in.scopes = follower.Scopes()
 	}
@@ -139,6 +142,9 @@ func (in *intake) report(index int, result Result, why *membership.Rejection) {
 }
 
 func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
+	if in.key.DropEchoes && e.IsEcho() {
+		return Dropped, &membership.Rejection{Reason: reasonEcho, Detail: "this write key drops calls with context.usher, which Usher itself has sent"}
+	}
 	if e.OnlyWithdraws() {
 		in.addWithdrawals(e)
 		return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "the call is marked as a withdrawal, so only its withdrawals of declared consents count"}
@@ -149,21 +155,12 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 			return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "this write key requires consent to the category " + strconv.Quote(category)}
 		}
 	}
-	if in.key.ParseUserAgent || in.key.DropCrawlers {
-		agent := in.agents.parse(in.userAgent(e), in.key)
-		if in.key.DropCrawlers && agent.Crawler {
-			return Dropped, &membership.Rejection{Reason: reasonCrawler, Detail: "this write key drops events from crawlers"}
-		}
-		if in.key.ParseUserAgent {
-			describeAgent(e, &agent)
-		}
+	if in.key.DropCrawlers && in.agents.isCrawler(in.userAgent(e)) {
+		return Dropped, &membership.Rejection{Reason: reasonCrawler, Detail: "this write key drops events from crawlers"}
 	}
 	in.deduplicate(e)
 	untrusted := in.verify(e)
-	if in.key.Public {
-		e.FillCampaign()
-	}
-	message, why := in.decode(e.JSON())
+	message, why := in.decode(in.enriched(e))
 	ev := &in.decoded
 	if why == nil && ev.Call == audience.Track && rules.Names(in.key.ServerOnly).Has(ev.Name) {
 		return Dropped, &membership.Rejection{Reason: reasonServerOnly, Detail: "the event " + strconv.Quote(ev.Name) + " requires a server write key"}

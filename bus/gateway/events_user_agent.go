@@ -4,51 +4,59 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/internal/tracker/useragent"
 )
 
 const (
-	// userAgentTimeMax bounds the time that a request spends on new user agents. It is enough for thousands of real
-	// ones, but a crafted one takes milliseconds. A retry finds the earlier ones in the cache, and gets further.
+	// userAgentTimeMax bounds the time that a request spends looking for crawlers. It is enough for thousands of real
+	// user agents, but a crafted one takes milliseconds. A retry finds the earlier ones in the cache, and gets further.
 	userAgentTimeMax = 600 * time.Millisecond
 	// userAgentsUntimed is how many new user agents do not count toward that. The first may compile the patterns,
 	// and a pause of the process must not fail a small request.
 	userAgentsUntimed = 10
+	// parseTimeMax bounds what one user agent takes from the budget. A longer time was a pause of the process.
+	parseTimeMax = 20 * time.Millisecond
 )
 
 var errUserAgents = errors.New("the request has too many new user agents for one attempt")
 
-// userAgents parses the user agents of one request.
+// newParseBudget returns the microseconds for which a gateway may parse new user agents: half of one core, and a
+// second at once.
+func newParseBudget() *rate.Limiter { return rate.NewLimiter(500_000, 1_000_000) }
+
+// userAgents reads the user agents of one request.
 type userAgents struct {
 	cache  *useragent.Cache
-	parsed int
-	spent  time.Duration
+	budget *rate.Limiter // the gateway's
+	// checked counts the new user agents that isCrawler has read, and spent is its time.
+	checked int
+	spent   time.Duration
 }
 
-// parse reads as much of a user agent as a key's options need.
-func (u *userAgents) parse(text string, key *Key) useragent.Agent {
-	details := useragent.AllDetails
-	switch {
-	case !key.ParseUserAgent:
-		details = useragent.NoDetails
-	case key.DropCrawlers:
-		details = useragent.VisitorDetails
-	}
+func (u *userAgents) isCrawler(text string) bool {
 	start := time.Now()
-	agent, known := u.cache.Parse(text, details)
+	crawler, known := u.cache.IsCrawler(text)
 	if !known {
-		u.parsed++
-		if u.parsed > userAgentsUntimed {
+		u.checked++
+		if u.checked > userAgentsUntimed {
 			u.spent += time.Since(start)
 		}
 	}
-	return agent
+	return crawler
 }
 
-// describeAgent adds the device, browser and operating system to an event's context. It keeps the values that the
-// SDK reported.
-func describeAgent(e *sdkevent.Event, a *useragent.Agent) {
+// describe adds the device, browser and operating system to an event's context. It keeps the values that the SDK
+// reported. While the budget is spent, it adds nothing for a new user agent, so that no event waits or is refused.
+func (u *userAgents) describe(e *sdkevent.Event, text string) {
+	a, known := u.cache.Known(text)
+	if !known && u.budget.Tokens() > 0 {
+		var took time.Duration
+		a, took = u.cache.Parse(text)
+		u.budget.ReserveN(time.Now(), int(min(took, parseTimeMax).Microseconds()))
+	}
 	e.SetContextDefault("device", "type", a.DeviceType)
 	for _, part := range [...]struct{ group, name, version string }{
 		{"browser", a.Browser, a.BrowserVersion},

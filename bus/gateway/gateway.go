@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 	"github.com/usher-audiences/usher/internal/tracker/useragent"
@@ -32,7 +34,10 @@ type Config struct {
 	// Addresses stores visitors' IP addresses as context.ip: those that SDKs send, and the source address of
 	// events with a public key. Without it, no address is stored.
 	Addresses bool
-	Logger    *slog.Logger // default: none
+	// CountryHeader names the header in which a proxy sends the visitor's country, such as CF-IPCountry. It fills
+	// a missing context.location.country in calls with a public key.
+	CountryHeader string
+	Logger        *slog.Logger // default: none
 	// PublicURL is the URL, with any path prefix, at which clients reach the gateway.
 	// SDK settings point to it. By default it is derived from each request and its
 	// X-Forwarded headers.
@@ -49,13 +54,15 @@ type Placeholders interface {
 
 // Gateway serves the event SDKs' HTTP APIs. It is safe for concurrent use.
 type Gateway struct {
-	cfg     Config
-	log     *slog.Logger
-	routes  *http.ServeMux
-	bodies  bodyBudget
-	decoder *rules.RuleSet
-	rates   rateLimiter
-	agents  useragent.Cache
+	cfg         Config
+	log         *slog.Logger
+	routes      *http.ServeMux
+	bodies      bodyBudget
+	decoder     *rules.RuleSet
+	rates       rateLimiter
+	agents      useragent.Cache
+	parseBudget *rate.Limiter
+	zones       knownZones
 }
 
 // New returns a gateway.
@@ -68,7 +75,7 @@ func New(cfg Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder}
+	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder, parseBudget: newParseBudget()}
 	g.addEvents()
 	g.addSnowplow()
 	g.addSettings()

@@ -77,6 +77,7 @@ func TestUserAgents(t *testing.T) {
 		{"Mozilla/5.0 (Linux; Android 9; CUBOT X19)" + webKit + "Chrome/120.0.0.0 Mobile Safari/537.36", "mobile|Chrome Mobile|Android"},
 		{"analytics-kotlin/1.27.0", "||"},
 		{googlebot, "crawler"},
+		{windows + " DatadogSynthetics", "crawler"},
 		{"Mozilla/5.0" + strings.TrimSuffix(webKit, ") ") + "; compatible; bingbot/2.0; +http://www.bing.com/bingbot.htm) Chrome/116.0.1938.76 Safari/537.36", "crawler"},
 		{"Mozilla/5.0" + strings.TrimSuffix(webKit, ") ") + "; compatible; GPTBot/1.2; +https://openai.com/gptbot)", "crawler"},
 		{"Mozilla/5.0 (X11; Linux x86_64)" + webKit + "HeadlessChrome/131.0.0.0 Safari/537.36", "crawler"},
@@ -106,6 +107,9 @@ func TestKeyOptionsDropEvents(t *testing.T) {
 		body, want string
 	}{
 		{fixedKey{}, withContext(`{"userAgent": "` + googlebot + `"}`), ""},
+		{fixedKey{}, withContext(`{"usher": {"cause": "event"}}`), ""},
+		{fixedKey{DropEchoes: true}, withContext(`{"usher": {"cause": "event"}}`), "echo"},
+		{fixedKey{DropEchoes: true}, withContext(`{"library": {"name": "usher"}}`), ""},
 		{reserved, `{"event": "Order Completed", "userId": "u"}`, "server_only"},
 		{reserved, `{"type": "TRACK", "event": "Order\u0020Completed", "userId": "u", "origin": "server"}`, "server_only"},
 		{reserved, `{"event": "Refund Issued", "userId": "undefined", "anonymousId": "a"}`, "server_only"},

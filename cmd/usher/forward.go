@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	"github.com/usher-audiences/usher/internal/source/forward"
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
@@ -78,6 +79,7 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 	f.BoolVar(&flags.config.CountAgain, "count-again", false, "let the messages since --start-time count again, after a wrong mapping")
 	f.StringVar(&flags.config.TakeOver, "take-over", "", "change the consumer's installation or filters, with the `CODE` from the refusal")
 	f.StringSliceVar(&flags.noReport, "no-report", nil, "do not report the messages that fail for this `REASON`, such as no_key; repeatable")
+	addBackgroundFlag(f, &flags.config.Background)
 	cmd.MarkFlagsMutuallyExclusive("start-sequence", "start-time")
 	f.StringVar(&flags.logFormat, "log-format", "text", "log format: text or json")
 	flags.placeholders.addFallbackTo(f)
@@ -102,7 +104,8 @@ func (o *forwardFlags) complete() (err error) {
 		}
 		o.config.NoReport = append(o.config.NoReport, forwarding.Reason(name))
 	}
-	return nil
+	o.config.Background = listOrNone(o.config.Background)
+	return asFlagError(control.CheckBackground(o.config.Background))
 }
 
 func (o *forwardFlags) addSourceFlags(f *pflag.FlagSet) {

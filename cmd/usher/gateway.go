@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
@@ -29,6 +30,7 @@ type gatewayFlags struct {
 	cert, key string // files
 	prefix    string // of the flags
 	publicURL publicURL
+	country   headerName
 }
 
 // add adds the flags. The prefix tells them apart from those of a node.
@@ -40,6 +42,22 @@ func (g *gatewayFlags) add(f *pflag.FlagSet, prefix string) {
 	f.BoolVar(&g.addresses, prefix+"addresses", false, "store visitors' IP addresses as context.ip; by default they are removed")
 	f.DurationVar(&g.notice, prefix+"notice", time.Second, "how long a stopping gateway keeps serving while /readyz and /healthz fail, so that load balancers can drain it")
 	f.Var(&g.publicURL, prefix+"public-url", "`URL` at which clients reach the gateway, including a reverse proxy's path prefix (default: derived from each request)")
+	f.Var(&g.country, prefix+"country-header", "`HEADER` in which your proxy sends the visitor's country, such as CF-IPCountry; it fills context.location.country")
+}
+
+// headerName is a flag that holds the name of an HTTP header, or "".
+type headerName string
+
+func (h *headerName) Type() string { return "string" }
+
+func (h *headerName) String() string { return string(*h) }
+
+func (h *headerName) Set(text string) error {
+	if text != "" && !httpguts.ValidHeaderFieldName(text) {
+		return errors.New("want the name of one header, such as CF-IPCountry")
+	}
+	*h = headerName(text)
+	return nil
 }
 
 // publicURL is a flag that holds an absolute HTTP URL, or nil.
@@ -91,7 +109,8 @@ func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*
 		return nil, errors.Join(err, l.Close())
 	}
 	return ingress.Start(l, conn, ingress.Config{
-		TLS: secure, AnyKey: g.anyKey, Addresses: g.addresses, PublicURL: g.publicURL.url, Notice: g.notice, Logger: log,
+		TLS: secure, AnyKey: g.anyKey, Addresses: g.addresses, CountryHeader: string(g.country),
+		PublicURL: g.publicURL.url, Notice: g.notice, Logger: log,
 	})
 }
 

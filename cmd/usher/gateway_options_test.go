@@ -44,8 +44,14 @@ func TestKeyOptionsAndGatewayMetrics(t *testing.T) {
 	out, _ := mustRun(t, "keys", "create", "shop", "--public", "--rate", "1000", "--server-only-traits", "status,plan_*", "--require-consent", "Ads", "--nats", i.url)
 	key := strings.TrimSpace(out)
 	mustRun(t, "keys", "update", "shop", "--server-only", "Order *", "--require-consent", "", "--nats", i.url)
-	if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "1000 events/s  --server-only \"Order *\"  --server-only-traits \"status,plan_*\"\n") {
+	if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "1000 events/s  --parse-user-agent  --drop-echoes  --copy-timezone  --server-only \"Order *\"  --server-only-traits \"status,plan_*\"\n") {
 		t.Errorf("keys list: got %s", out)
+	}
+	for _, flags := range [][]string{{"job", "--background="}, {"app", "--public", "--parse-user-agent=false", "--copy-timezone=false"}} {
+		mustRun(t, append([]string{"keys", "create", "--drop-echoes=false", "--nats", i.url}, flags...)...)
+		if out, _ := mustRun(t, "keys", "list", "--nats", i.url); !strings.HasSuffix(out, "any rate\n") {
+			t.Errorf("%q: got %s, want a last key without options", flags, out)
+		}
 	}
 	for events, metrics := range map[string]string{i.err.await(t, `events +(http\S+)`)[1]: i.http + "/metrics", standalone[1]: standalone[2]} {
 		exchange(t, events+"/v1/batch?writeKey="+key, `[{"event": "Seen", "userId": "u", "traits": {"plan_id": 1}}, {"event": "Order Completed", "userId": "u"}]`)
@@ -85,6 +91,10 @@ func TestGatewayUsageErrors(t *testing.T) {
 		{"keys", "create", "shop", "--public", "--server-only-traits", "*_id"},
 		{"keys", "create", "shop", "--public", "--server-only-traits", "status, plan"},
 		{"keys", "create", "shop", "--require-consent", ""},
+		{"keys", "create", "shop", "--public", "--background", "identify"},
+		{"keys", "create", "backend", "--background", "identify,Email Sent"},
+		{"forward", "MAIL", "--background", "* Sent"},
+		{"gateway", "--country-header", "CF-IPCountry: DE"},
 	} {
 		if code, _, err := usherRun(t, args...); code != 2 || !strings.Contains(err, args[len(args)-2]) {
 			t.Errorf("%q: got code %d: %s", args, code, err)

@@ -42,11 +42,19 @@ func newKeysCreate(term *terminal) *cobra.Command {
 		Use:   "create NAME",
 		Short: "Create a write key and show it once",
 		Long: `Create a named write key and print it. A public key comes with a secret, which
-the site's backend uses to sign visitor tokens (docs/browser.md).`,
-		Example: `  usher keys create shop --public --origin https://shop.example --origin 'https://*.shop.example'`,
-		Args:    cobra.ExactArgs(1),
+the site's backend uses to sign visitor tokens (docs/browser.md).
+
+From level 23, a new key has these options unless you switch them off, as with
+--drop-echoes=false or --background '':
+
+  public key  --drop-echoes --parse-user-agent --copy-timezone
+  server key  --drop-echoes --background identify`,
+		Example: `  usher keys create shop --public --origin https://shop.example --origin 'https://*.shop.example'
+  usher keys create backend --background identify --background 'Email *'`,
+		Args: cobra.ExactArgs(1),
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			key.Name = args[0]
+			key.Background = listOrNone(key.Background)
 			return asFlagError(control.CheckKey(&key))
 		},
 	}
@@ -55,14 +63,15 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 	addKeyOptions(f, &key)
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
-		sent, err := svc.CreateKey(ctx, cliActor(), &key)
+		saved, err := svc.CreateKey(ctx, cliActor(), key.Name, key.Public, func(to *bus.WriteKey) { copyKeyOptions(f, to, &key) })
 		if errors.Is(err, bus.ErrKeyName) {
 			return &remedyError{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
 		}
 		if err != nil {
 			return err
 		}
-		return printKey(term, &key, sent)
+		sayKeyNotes(term, saved)
+		return printKey(term, saved.WriteKey, saved.Value)
 	})
 }
 
@@ -72,11 +81,28 @@ func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
 	f.IntVar(&key.Rate, "rate", 0, "rate limit in events per second, per gateway; 0 is unlimited")
 	f.BoolVar(&key.ParseUserAgent, "parse-user-agent", false, "derive context.device.type, context.browser and context.os from the user agent")
 	f.BoolVar(&key.DropCrawlers, "drop-crawlers", false, "drop events from crawlers and headless browsers")
+	f.BoolVar(&key.DropEchoes, "drop-echoes", false, "drop the calls that Usher's own destinations have sent, which have context.usher")
+	f.BoolVar(&key.CopyTimezone, "copy-timezone", false, "copy an identify call's context.timezone into the trait timezone")
+	addBackgroundFlag(f, &key.Background)
 	f.StringArrayVar(&key.ServerOnly, "server-only", nil, "drop the track event `NAME` if it comes with this public key; a final * matches any suffix; may be repeated")
 	f.StringSliceVar(&key.ServerOnlyTraits, "server-only-traits", nil,
 		"drop the traits `NAMES`, separated by commas, from this public key's calls; a final * matches any suffix; may be repeated")
 	f.StringArrayVar(&key.Consent, "require-consent", nil, "drop events that do not grant the consent `CATEGORY` in their context; may be repeated")
 	f.StringVar(&key.DeduplicateBy, "deduplicate-by", "", "count a user's events once if they share their name and the value of `PROPERTY`, such as order_id")
+}
+
+func addBackgroundFlag(f *pflag.FlagSet, names *[]string) {
+	f.StringArrayVar(names, "background", nil,
+		"open no session for a server's event `NAME`, or its identify or group calls; a final * matches any suffix; may be repeated")
+}
+
+func sayKeyNotes(term *terminal, key *control.SavedKey) {
+	for _, note := range key.Defaults {
+		term.say("%s", note)
+	}
+	for _, warning := range key.Warnings {
+		term.say("warning: %s", warning)
+	}
 }
 
 func newKeysUpdate(term *terminal) *cobra.Command {
@@ -100,7 +126,8 @@ whole list; an empty value clears it.`,
 			return &remedyError{err, keysListed}
 		}
 		if err == nil {
-			term.print("%s", formatKey(key))
+			term.print("%s", formatKey(key.WriteKey))
+			sayKeyNotes(term, key)
 		}
 		return err
 	})
@@ -108,22 +135,27 @@ whole list; an empty value clears it.`,
 
 const keysListed = "`usher keys list` shows the existing keys"
 
+// listOrNone reads a repeatable flag, which an empty value clears.
+func listOrNone(values []string) []string {
+	if len(values) == 1 && values[0] == "" {
+		return nil
+	}
+	return values
+}
+
 // copyKeyOptions copies the options whose flags were given.
 func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
-	list := func(values []string) []string {
-		if len(values) == 1 && values[0] == "" {
-			return nil
-		}
-		return values
-	}
 	for flag, apply := range map[string]func(){
-		"origin":             func() { to.Origins = list(from.Origins) },
+		"origin":             func() { to.Origins = listOrNone(from.Origins) },
 		"rate":               func() { to.Rate = from.Rate },
 		"parse-user-agent":   func() { to.ParseUserAgent = from.ParseUserAgent },
 		"drop-crawlers":      func() { to.DropCrawlers = from.DropCrawlers },
-		"server-only":        func() { to.ServerOnly = list(from.ServerOnly) },
+		"drop-echoes":        func() { to.DropEchoes = from.DropEchoes },
+		"copy-timezone":      func() { to.CopyTimezone = from.CopyTimezone },
+		"background":         func() { to.Background = listOrNone(from.Background) },
+		"server-only":        func() { to.ServerOnly = listOrNone(from.ServerOnly) },
 		"server-only-traits": func() { to.ServerOnlyTraits = from.ServerOnlyTraits },
-		"require-consent":    func() { to.Consent = list(from.Consent) },
+		"require-consent":    func() { to.Consent = listOrNone(from.Consent) },
 		"deduplicate-by":     func() { to.DeduplicateBy = from.DeduplicateBy },
 	} {
 		if f.Changed(flag) {
@@ -189,6 +221,15 @@ func formatKey(key *bus.WriteKey) string {
 	}
 	if key.DropCrawlers {
 		line += "  --drop-crawlers"
+	}
+	if key.DropEchoes {
+		line += "  --drop-echoes"
+	}
+	if key.CopyTimezone {
+		line += "  --copy-timezone"
+	}
+	for _, name := range key.Background {
+		line += "  --background " + strconv.Quote(name)
 	}
 	for _, name := range key.ServerOnly {
 		line += "  --server-only " + strconv.Quote(name)

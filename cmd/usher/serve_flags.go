@@ -189,6 +189,9 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 	if err := s.checkExpiry(s.keep); err != nil && !mayInherit {
 		return err
 	}
+	if s.gateways.country != "" && s.gateway == "" {
+		return usagef("--gateway-country-header requires --gateway ADDRESS")
+	}
 	if s.gateways.cert != "" && s.gateway == "" {
 		return usagef("--gateway-https-cert requires --gateway ADDRESS")
 	}

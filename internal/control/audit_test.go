@@ -128,10 +128,10 @@ func TestCredentialsAreAuditedWithoutSecrets(t *testing.T) {
 			t.Errorf("got %v, want code %s", err, want)
 		}
 	}
-	key := &bus.WriteKey{Name: "shop", Public: true}
-	value, err := f.CreateKey(ctx, ann(), key)
+	key, err := f.CreateKey(ctx, ann(), "shop", true, keepDefaults)
 	testutil.Must(t, err)
-	_, err = f.CreateKey(ctx, ann(), &bus.WriteKey{Name: "shop"})
+	value := key.Value
+	_, err = f.CreateKey(ctx, ann(), "shop", false, keepDefaults)
 	refused(err, CodeExists)
 	_, err = f.UpdateKey(ctx, ann(), "shop", func(k *bus.WriteKey) { k.Origins = []string{"shop.example"} })
 	refused(err, CodeInvalid)

@@ -62,7 +62,7 @@ func TestOlderNATSFiles(t *testing.T) {
 			t.Errorf("%q: got %v, want the missing lines", text, err)
 		}
 	}
-	if _, err := as("subscriber").CreateKey(t.Context(), ann(), &bus.WriteKey{Name: "shop"}); !errors.Is(err, nats.ErrPermissionViolation) {
+	if _, err := as("subscriber").CreateKey(t.Context(), ann(), "shop", false, keepDefaults); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("a subscriber got %v, want %v", err, nats.ErrPermissionViolation)
 	}
 	f.expectActions("definitions.apply")

@@ -16,26 +16,56 @@ const (
 	kindKey    = "key"
 )
 
-// CreateKey stores a write key and returns its value, which cannot be read again. It
-// fills in the key's secret and creation time.
-func (s *Service) CreateKey(ctx context.Context, actor Actor, key *bus.WriteKey) (value string, err error) {
-	if err := CheckKey(key); err != nil {
-		return "", err
+// SavedKey is a write key that was just created or updated.
+type SavedKey struct {
+	*bus.WriteKey
+	Value    string   // of a new key; it cannot be read again
+	Defaults []string // a sentence for each default that a new key has
+	Warnings []string
+}
+
+// CreateKey stores a write key. It has the options of [KeyDefaults], after edit has changed them.
+func (s *Service) CreateKey(ctx context.Context, actor Actor, name string, public bool, edit func(*bus.WriteKey)) (*SavedKey, error) {
+	if err := s.conn.Records(auditKind).Permitted(ctx); err != nil { // a denied read would only time out
+		return nil, err
 	}
-	entry := oneItem("keys.create", Item{Kind: kindKey, Name: key.Name, Change: Added}, "server key")
-	if key.Public {
+	at, err := s.conn.Definitions().Level(ctx)
+	if err != nil {
+		return nil, err
+	}
+	key := KeyDefaults(at, public)
+	key.Name = name
+	edit(key)
+	if err := cmp.Or(CheckKey(key), checkKeyLevel(key, at)); err != nil {
+		return nil, err
+	}
+	existing, err := s.conn.WriteKeys().List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defaults := KeyDefaults(at, public)
+	saved := &SavedKey{
+		WriteKey: key, Defaults: defaultNotes(key, defaults, existing),
+		Warnings: s.keyWarnings(ctx, &bus.WriteKey{Background: defaults.Background}, key),
+	}
+	entry := oneItem("keys.create", Item{Kind: kindKey, Name: name, Change: Added}, "server key")
+	if public {
 		entry.Detail = "public key"
 	}
 	err = s.Audited(ctx, actor, entry, func() error {
-		value, err = s.conn.WriteKeys().Create(context.WithoutCancel(ctx), key)
+		saved.Value, err = s.conn.WriteKeys().Create(context.WithoutCancel(ctx), key)
 		return err
 	})
-	return value, err
+	return saved, err
 }
 
 // UpdateKey lets edit change the options of a write key, and returns the result.
-func (s *Service) UpdateKey(ctx context.Context, actor Actor, name string, edit func(*bus.WriteKey)) (*bus.WriteKey, error) {
+func (s *Service) UpdateKey(ctx context.Context, actor Actor, name string, edit func(*bus.WriteKey)) (*SavedKey, error) {
 	keys, err := s.keysNamed(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	at, err := s.conn.Definitions().Level(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -44,22 +74,23 @@ func (s *Service) UpdateKey(ctx context.Context, actor Actor, name string, edit 
 		before := *key
 		edit(key)
 		entry.Detail = cmp.Or(changedOptions(&before, key), entry.Detail)
-		return CheckKey(key)
+		return cmp.Or(CheckKey(key), checkKeyLevel(key, at))
 	}
+	old := keys[0]
 	for i := range keys {
 		if err := change(&keys[i]); err != nil {
 			return nil, err
 		}
 	}
-	key := &keys[0]
+	saved := &SavedKey{WriteKey: &keys[0], Warnings: s.keyWarnings(ctx, &old, &keys[0])}
 	if entry.Detail == "" {
-		return key, nil
+		return saved, nil
 	}
 	err = s.Audited(ctx, actor, entry, func() error {
-		key, err = s.conn.WriteKeys().Update(context.WithoutCancel(ctx), name, change)
+		saved.WriteKey, err = s.conn.WriteKeys().Update(context.WithoutCancel(ctx), name, change)
 		return err
 	})
-	return key, err
+	return saved, err
 }
 
 // changedOptions names the options in which two keys differ.
@@ -70,6 +101,8 @@ func changedOptions(a, b *bus.WriteKey) string {
 		"parseUserAgent": a.ParseUserAgent == b.ParseUserAgent, "dropCrawlers": a.DropCrawlers == b.DropCrawlers,
 		"serverOnly": slices.Equal(a.ServerOnly, b.ServerOnly), "consent": slices.Equal(a.Consent, b.Consent),
 		"deduplicateBy": a.DeduplicateBy == b.DeduplicateBy, "serverOnlyTraits": slices.Equal(a.ServerOnlyTraits, b.ServerOnlyTraits),
+		"dropEchoes": a.DropEchoes == b.DropEchoes, "copyTimezone": a.CopyTimezone == b.CopyTimezone,
+		"background": slices.Equal(a.Background, b.Background),
 	} {
 		if !same {
 			names = append(names, name)
@@ -122,10 +155,15 @@ func CheckKey(key *bus.WriteKey) error {
 		return &FieldError{"serverOnly", ": want the name of an event"}
 	case len(key.ServerOnlyTraits) > 0 && !key.Public:
 		return &FieldError{"serverOnlyTraits", " applies to public keys: a server key may set every trait"}
+	case len(key.Background) > 0 && key.Public:
+		return &FieldError{"background", " applies to server keys: a page or app can send context.active itself"}
 	case slices.Contains(key.Consent, ""):
 		return &FieldError{"consent", ": want the name of a consent category"}
 	case key.DeduplicateBy != "" && !isPropertyPath(key.DeduplicateBy):
 		return &FieldError{"deduplicateBy", fmt.Sprintf(` %.80q: want the name of one property, such as order_id or order.id, without "properties."`, key.DeduplicateBy)}
+	}
+	if err := CheckBackground(key.Background); err != nil {
+		return err
 	}
 	for _, path := range key.ServerOnlyTraits {
 		if !IsTraitPattern(path) {
@@ -137,6 +175,17 @@ func CheckKey(key *bus.WriteKey) error {
 		u, err := url.Parse(strings.Replace(origin, "://*.", "://", 1))
 		if err != nil || u.Scheme == "" || u.Host == "" || u.Host != strings.ToLower(u.Host) || u.Path != "" || strings.Contains(u.Host, "*") {
 			return &FieldError{"origins", fmt.Sprintf(" %q: want a scheme and a lowercase host without a path, such as https://shop.example or https://*.shop.example", origin)}
+		}
+	}
+	return nil
+}
+
+// CheckBackground refuses the names of background calls that would silently match nothing. The error is a [*FieldError].
+func CheckBackground(names []string) error {
+	for _, name := range names {
+		joined := strings.HasPrefix(name, backgroundIdentify+",") || strings.HasSuffix(name, ","+backgroundIdentify)
+		if name == "" || joined || strings.Contains(strings.TrimSuffix(name, "*"), "*") {
+			return &FieldError{"background", fmt.Sprintf(" %.80q: want identify, group or the name of one event; a * may only end it", name)}
 		}
 	}
 	return nil

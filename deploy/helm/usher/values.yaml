@@ -64,6 +64,8 @@ gateway:
   replicas: 2
   # Time that a stopping gateway keeps serving while it is removed from the Service.
   noticeSeconds: 5
+  # The header in which your proxy sends the visitor's country, such as CF-IPCountry.
+  countryHeader: ""
   # More flags for `usher gateway`, such as --public-url.
   args: []
   env: []

@@ -22,12 +22,13 @@ import (
 
 // Config configures a [Server].
 type Config struct {
-	TLS       *tls.Config   // nil serves plain HTTP
-	AnyKey    bool          // accept any write key, or none
-	Addresses bool          // keep visitors' IP addresses in events
-	PublicURL *url.URL      // nil derives it from each request
-	Notice    time.Duration // how long a stopping server keeps serving while its health checks fail
-	Logger    *slog.Logger
+	TLS           *tls.Config   // nil serves plain HTTP
+	AnyKey        bool          // accept any write key, or none
+	Addresses     bool          // keep visitors' IP addresses in events
+	CountryHeader string        // see [gateway.Config]
+	PublicURL     *url.URL      // nil derives it from each request
+	Notice        time.Duration // how long a stopping server keeps serving while its health checks fail
+	Logger        *slog.Logger
 }
 
 // Server is a running gateway with its feed.
@@ -62,7 +63,10 @@ func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
 // assemble returns a server that has its handler, but no listener.
 func assemble(conn *bus.Conn, cfg Config) (*Server, error) {
 	s := &Server{notice: cfg.Notice, Metrics: newMetrics()}
-	events := gateway.Config{Log: conn, Addresses: cfg.Addresses, Logger: cfg.Logger, PublicURL: cfg.PublicURL, Observer: s.Metrics}
+	events := gateway.Config{
+		Log: conn, Addresses: cfg.Addresses, CountryHeader: cfg.CountryHeader,
+		Logger: cfg.Logger, PublicURL: cfg.PublicURL, Observer: s.Metrics,
+	}
 	var err error
 	if !cfg.AnyKey {
 		if s.keys, err = gateway.NewStoredKeys(conn); err != nil {

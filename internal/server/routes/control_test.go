@@ -170,6 +170,8 @@ func TestManageCredentials(t *testing.T) {
 	m.expect("PATCH /v1/keys/a%2Fb", fields{"public": false}, 422, `"code":"unknown_field"`)
 	m.expect("PATCH /v1/keys/a%2Fb", fields{"origins": []string{"shop"}}, 422, `"code":"invalid_request"`)
 	m.expect("GET /v1/keys", nil, 200, `"name":"a/b"`, "!secret", "!public_")
+	m.expect("POST /v1/keys", fields{"name": "job"}, 201, `"dropEchoes":true`, `"background":["identify"]`)
+	m.expect("POST /v1/keys", fields{"name": "plain", "dropEchoes": false, "background": []string{}}, 201, `"dropEchoes":false`, "!background")
 	m.expect("DELETE /v1/keys/a%2Fb", nil, 204)
 	m.expect("DELETE /v1/keys/a%2Fb", nil, 404)
 
@@ -182,7 +184,7 @@ func TestManageCredentials(t *testing.T) {
 	m.expect("POST /v1/tokens", fields{"name": "t", "scope": "read", "expiresIn": "1d"}, 201, `"secret":"usher_`, `"expires":"`)
 	m.expect("GET /v1/tokens", nil, 200, `"scope":"read"`, "!usher_")
 	m.expect("DELETE /v1/tokens/t", nil, 204)
-	m.expectAudit("api keys.create", "api keys.update", "api keys.revoke", "api accounts.create", "api accounts.remove", "api tokens.create", "api tokens.revoke")
+	m.expectAudit("api keys.create", "api keys.update", "api keys.create", "api keys.create", "api keys.revoke", "api accounts.create", "api accounts.remove", "api tokens.create", "api tokens.revoke")
 }
 
 func TestManageErasures(t *testing.T) {

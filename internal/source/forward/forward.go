@@ -59,6 +59,8 @@ type Config struct {
 	CountAgain bool
 	// TakeOver is the code from a refusal. It gives the consumer this forwarder's installation and filters.
 	TakeOver string
+	// Background names the calls that open no session, as a write key does.
+	Background []string
 	// NoReport lists the reasons for which messages are expected not to count.
 	NoReport     []forwarding.Reason
 	Columns      source.EventColumns

@@ -3,6 +3,7 @@ package forward
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/nats-io/nats.go"
@@ -11,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -25,15 +27,20 @@ type mapping struct {
 	columns      source.EventColumns
 	converter    *source.MessageConverter
 	placeholders membership.Placeholders
+	background   rules.Names
 	// digest is the same for forwarders that make the same events of a message.
 	digest string
 }
 
 func newMapping(cfg *Config) *mapping {
 	c := cfg.Columns
+	flags := []any{c.UserID, c.AnonymousID, c.Timestamp, c.Event, c.Properties, c.MessageID, c.Name}
+	if len(cfg.Background) > 0 { // otherwise the digest stays that of earlier releases
+		flags = append(flags, slices.Sorted(slices.Values(cfg.Background)))
+	}
 	return &mapping{
 		stream: cfg.Stream, columns: c, converter: source.NewMessageConverter(c), placeholders: cfg.Placeholders,
-		digest: digest(c.UserID, c.AnonymousID, c.Timestamp, c.Event, c.Properties, c.MessageID, c.Name),
+		background: cfg.Background, digest: digest(flags...),
 	}
 }
 
@@ -61,6 +68,7 @@ func (p *mapping) event(d delivery, idSuffix string) (ingest.Message, error) {
 	if err != nil {
 		return ingest.Message{}, err
 	}
+	payload = sdkevent.MarkBackground(payload, p.background)
 	token, err := subject.Encode(string(key))
 	return ingest.Message{Kind: subject.KindEvents, Key: token, Payload: payload}, err
 }

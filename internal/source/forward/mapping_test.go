@@ -85,3 +85,31 @@ func TestOnlyTheCopyOfAScheduledMessageCounts(t *testing.T) {
 		t.Errorf("an import got %q, want %q", got, want)
 	}
 }
+
+func TestBackgroundCallsAreMarked(t *testing.T) {
+	t.Parallel()
+	marking, plain := newMapping(&Config{Background: []string{"identify", "Email *"}}), newMapping(&Config{})
+	const call = `{"type":"track","event":"Email Sent","userId":"ann","messageId":"m","timestamp":"2026-11-23T10:00:00Z","dedupId":"%s"}`
+	full := fmt.Sprintf(call, strings.Repeat("x", rules.EventMax-len(call)))
+	for body, marked := range map[string]bool{
+		fmt.Sprintf(call, "d"): true,
+		full:                   false,
+		`{"event_name":"Email Sent","user_id":"ann"}`:          true,
+		`{"event_name":"Paid","user_id":"ann"}`:                false,
+		`{"type":"identify","userId":"ann"}`:                   true,
+		`{"type":"identify","userId":"ann","anonymousId":"a"}`: false,
+	} {
+		d := delivery{position: position{Stored: time.Now()}, msg: &nats.Msg{Data: []byte(body)}}
+		got, err := marking.event(d, "")
+		testutil.Must(t, err)
+		unmarked, err := plain.event(d, "")
+		testutil.Must(t, err)
+		want := string(unmarked.Payload)
+		if marked {
+			want = strings.TrimSuffix(want, "}") + `,"context":{"active":false}}`
+		}
+		if string(got.Payload) != want {
+			t.Errorf("got %.200s, want %.200s", got.Payload, want)
+		}
+	}
+}

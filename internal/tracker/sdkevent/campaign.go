@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// FillCampaign sets a missing or empty context.campaign from the page's URL. Call it after every other change of the
-// event: it adds nothing that would put the event over its size limit.
+// FillCampaign sets a missing or empty context.campaign from the page's URL. It adds nothing that would put
+// the event over its size limit.
 func (e *Event) FillCampaign() {
 	const marker = "utm"
 	if len(e.context)+len(e.properties) > rules.EventMax {

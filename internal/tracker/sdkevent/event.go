@@ -36,6 +36,7 @@ type Source struct {
 	Type       string // the call type that the route implies; "" for a batch
 	ReceivedAt int64  // Unix milliseconds; 0 turns clock correction off
 	UserAgent  string // the request's User-Agent header
+	Country    string // of the request's sender, if a proxy has named it
 	// Retried is set for a retry by a server SDK, which may still carry the
 	// sentAt of its first attempt.
 	Retried bool

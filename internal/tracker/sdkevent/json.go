@@ -217,3 +217,14 @@ func finite(text []byte) []byte {
 	}
 	return text
 }
+
+// isEmpty reports whether a value is anything but an object with members.
+func isEmpty(value []byte) bool {
+	return len(value) == 0 || value[0] != '{' || !bytes.ContainsRune(value, '"')
+}
+
+// hasMember reports whether an object has a member, whatever its value.
+func hasMember(object []byte, name string) (found bool) {
+	eachMember(object, func(written, _ []byte) { found = found || memberName(written) == name })
+	return found
+}

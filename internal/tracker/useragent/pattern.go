@@ -79,7 +79,9 @@ type tables struct {
 	isSpider, isHeadless       func(*input) bool
 }
 
-// loadTables compiles the patterns on first use, because most gateways never need them.
+func (t *tables) isRobot(in *input) bool { return t.isSpider(in) || t.isHeadless(in) }
+
+// loadTables compiles the patterns on first use, because most commands never need them.
 var loadTables = sync.OnceValue(func() *tables {
 	library, _ := uaparser.New() // cannot fail with the built-in patterns
 	t := new(tables)

@@ -1,12 +1,13 @@
 // Package useragent reads User-Agent strings with the patterns of the ua-parser project.
 //
 // Its results equal those of that project's library, which tries over a thousand regular expressions in turn. This
-// package skips each one whose literal text the string lacks.
+// package skips each one whose literal text the string lacks. A second list finds further crawlers.
 package useragent
 
 import (
 	"strings"
 	"sync"
+	"time"
 )
 
 const (
@@ -20,69 +21,72 @@ const (
 
 // Agent is what a User-Agent string says. Unknown parts are empty.
 type Agent struct {
-	Crawler                 bool
 	DeviceType              string
 	Browser, BrowserVersion string
 	OS, OSVersion           string
 }
 
-// Details selects the agents for which more than [Agent.Crawler] is parsed.
-type Details int
-
-// The values of Details.
-const (
-	NoDetails      Details = iota
-	VisitorDetails         // of all but crawlers
-	AllDetails
-)
-
 // Cache parses user agents and remembers the results. The zero value is ready, and safe for concurrent use.
 type Cache struct {
-	mu     sync.Mutex
-	agents map[cacheKey]Agent
+	agents   memo[Agent]
+	crawlers memo[bool]
 }
 
-type cacheKey struct {
-	text    string
-	details Details
+// Known returns what a user agent says, if [Cache.Parse] has read it lately.
+func (c *Cache) Known(text string) (agent Agent, known bool) { return c.agents.get(text) }
+
+// Parse reads a user agent, and returns how long that took, apart from compiling the patterns.
+func (c *Cache) Parse(text string) (Agent, time.Duration) {
+	loadTables()
+	start := time.Now()
+	agent := c.agents.compute(text, parse)
+	return agent, time.Since(start)
 }
 
-// Parse returns what a user agent says, and whether that was known already.
-func (c *Cache) Parse(text string, details Details) (agent Agent, known bool) {
-	if text == "" {
-		return Agent{}, true
+// IsCrawler reports whether a user agent is a crawler's or a headless browser's, and whether that was known already.
+func (c *Cache) IsCrawler(text string) (crawler, known bool) {
+	if crawler, known = c.crawlers.get(text); known {
+		return crawler, true
 	}
-	key := cacheKey{text: text[:min(len(text), TextMax)], details: details}
-	c.mu.Lock()
-	agent, known = c.agents[key]
-	c.mu.Unlock()
-	if known {
-		return agent, true
-	}
-	key.text = strings.Clone(key.text) // else the cache would keep the rest of it
-	agent = parse(key.text, details)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.agents == nil || len(c.agents) >= cachedMax {
-		c.agents = make(map[cacheKey]Agent)
-	}
-	c.agents[key] = agent
-	return agent, false
+	return c.crawlers.compute(text, isCrawler), false
 }
 
-func parse(text string, details Details) Agent {
+// memo holds a result for each recent user agent. An empty one has the zero value.
+type memo[T any] struct {
+	mu      sync.Mutex
+	results map[string]T
+}
+
+func (m *memo[T]) get(text string) (result T, known bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	result, known = m.results[clip(text)]
+	return result, known || text == ""
+}
+
+func (m *memo[T]) compute(text string, read func(string) T) T {
+	text = strings.Clone(clip(text)) // else the cache would keep the rest of it
+	result := read(text)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.results == nil || len(m.results) >= cachedMax {
+		m.results = make(map[string]T)
+	}
+	m.results[text] = result
+	return result
+}
+
+func clip(text string) string { return text[:min(len(text), TextMax)] }
+
+func parse(text string) (agent Agent) {
 	t, in := loadTables(), newInput(text)
-	agent := Agent{Crawler: t.isSpider(in) || t.isHeadless(in)}
-	if details == NoDetails || (details == VisitorDetails && agent.Crawler) {
-		return agent
-	}
 	if family, version := t.browsers.find(in); family != unknownFamily {
 		agent.Browser, agent.BrowserVersion = family, version
 	}
 	if family, version := t.systems.find(in); family != unknownFamily {
 		agent.OS, agent.OSVersion = family, version
 	}
-	if !agent.Crawler {
+	if !t.isRobot(in) {
 		agent.DeviceType = deviceType(text, agent.OS)
 	}
 	return agent

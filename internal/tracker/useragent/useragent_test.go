@@ -59,25 +59,29 @@ var library = sync.OnceValue(func() *uaparser.Parser {
 	return parser
 })
 
-func parseWithLibrary(text string) Agent {
+func parseWithLibrary(text string) (agent Agent, robot bool) {
 	browser, os, device := library().ParseUserAgent(text), library().ParseOs(text), library().ParseDevice(text)
-	agent := Agent{Crawler: device.Family == "Spider" || browser.Family == "HeadlessChrome"}
+	robot = device.Family == "Spider" || browser.Family == "HeadlessChrome"
 	if browser.Family != "Other" {
 		agent.Browser, agent.BrowserVersion = browser.Family, browser.ToVersionString()
 	}
 	if os.Family != "Other" {
 		agent.OS, agent.OSVersion = os.Family, os.ToVersionString()
 	}
-	if !agent.Crawler {
+	if !robot {
 		agent.DeviceType = deviceType(text, os.Family)
 	}
-	return agent
+	return agent, robot
 }
 
 func compareWithLibrary(t *testing.T, text string) {
 	t.Helper()
 	text = text[:min(len(text), TextMax)]
-	if got, want := parse(text, AllDetails), parseWithLibrary(text); got != want {
+	want, robot := parseWithLibrary(text)
+	if got := loadTables().isRobot(newInput(text)); got != robot {
+		t.Errorf("%q is a robot: got %t, want %t", text, got, robot)
+	}
+	if got := parse(text); got != want {
 		t.Errorf("%q: got %+v, want %+v", text, got, want)
 	}
 }
@@ -164,26 +168,20 @@ func TestMostPatternsAreSkipped(t *testing.T) {
 	}
 }
 
-func TestCacheGivesTheRequestedDetails(t *testing.T) {
+func TestCacheRemembersTheFirstBytes(t *testing.T) {
 	t.Parallel()
 	var cache Cache
-	visitor, crawler := browsers()[0], crawlers()[0]
-	for _, c := range []struct {
-		text    string
-		details Details
-		want    Agent
-	}{
-		{visitor, NoDetails, Agent{}},
-		{visitor, VisitorDetails, parseWithLibrary(visitor)},
-		{crawler, NoDetails, Agent{Crawler: true}},
-		{crawler, VisitorDetails, Agent{Crawler: true}},
-		{crawler, AllDetails, parseWithLibrary(crawler)},
-		{strings.Repeat(" ", TextMax) + visitor, AllDetails, Agent{}},
-	} {
-		for _, repeated := range []bool{false, true} {
-			if got, known := cache.Parse(c.text, c.details); got != c.want || known != repeated {
-				t.Errorf("%q, %d: got %+v, %t; want %+v, %t", c.text, c.details, got, known, c.want, repeated)
-			}
+	text := browsers()[0] + strings.Repeat(" ", TextMax)
+	if got, known := cache.Known(text); known {
+		t.Errorf("a new user agent: got %+v, want it unknown", got)
+	}
+	want, _ := cache.Parse(text + crawlers()[0])
+	if got, known := cache.Known(text); !known || got != want || got.Browser != "Chrome" {
+		t.Errorf("got %+v, %t; want %+v with Chrome", got, known, want)
+	}
+	for _, repeated := range []bool{false, true} {
+		if crawler, known := cache.IsCrawler(crawlers()[0]); !crawler || known != repeated {
+			t.Errorf("a crawler: got %t, %t; want true, %t", crawler, known, repeated)
 		}
 	}
 }
@@ -191,14 +189,12 @@ func TestCacheGivesTheRequestedDetails(t *testing.T) {
 // BenchmarkNewUserAgent alternates with the library, and reports how many times faster than that it is.
 func BenchmarkNewUserAgent(b *testing.B) {
 	for _, c := range []struct {
-		name    string
-		texts   []string
-		details Details
+		name  string
+		texts []string
 	}{
-		{"browsers", browsers(), AllDetails},
-		{"browsers-without-details", browsers(), NoDetails},
-		{"crawlers", crawlers(), AllDetails},
-		{"hostile", hostile(), AllDetails},
+		{"browsers", browsers()},
+		{"crawlers", crawlers()},
+		{"hostile", hostile()},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			loadTables()
@@ -207,12 +203,12 @@ func BenchmarkNewUserAgent(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				text := c.texts[i%len(c.texts)] + strconv.Itoa(i)
 				start := time.Now()
-				got := parse(text, c.details)
+				got := parse(text)
 				ours += time.Since(start)
 				start = time.Now()
-				want := parseWithLibrary(text)
+				want, _ := parseWithLibrary(text)
 				theirs += time.Since(start)
-				if got.Crawler != want.Crawler {
+				if got != want {
 					b.Fatalf("%q: got %+v, want %+v", text, got, want)
 				}
 			}

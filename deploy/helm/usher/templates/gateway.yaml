@@ -29,6 +29,9 @@ spec:
             - --metrics=0.0.0.0:9090
             - --notice={{ .Values.gateway.noticeSeconds }}s
             - --log-format=json
+            {{- with .Values.gateway.countryHeader }}
+            - --country-header={{ . }}
+            {{- end }}
             {{- range .Values.gateway.args }}
             - {{ quote . }}
             {{- end }}

@@ -939,7 +939,7 @@ export interface paths {
         put?: never;
         /**
          * Create a write key
-         * @description Only this response has the key and its secret.
+         * @description Only this response has the key and its secret. Options that are not given have the defaults that the list of keys shows.
          */
         post: operations["create-key"];
         delete?: never;
@@ -2378,14 +2378,20 @@ export interface components {
             destination: string;
         };
         CreateKeyRequest: {
+            /** @description This server key's calls that open no session: events, identify or group. Needs level 23. */
+            background?: string[];
             /** @description Consent categories that each event must grant. */
             consent?: string[];
+            /** @description Copy an identify call's context.timezone into the trait timezone. Needs level 23. */
+            copyTimezone?: boolean;
             /**
              * @description A property. A user's events that share their name and its value count once. Empty is none.
              * @example order_id
              */
             deduplicateBy?: string;
             dropCrawlers?: boolean;
+            /** @description Drop the calls that Usher's destinations have sent. Needs level 23. */
+            dropEchoes?: boolean;
             name: string;
             /**
              * @description The pages that may use the key; none means all.
@@ -2418,8 +2424,12 @@ export interface components {
             scope: "lookup" | "read" | "edit" | "admin";
         };
         CreatedKey: {
+            /** @description This server key's calls that open no session: events, identify or group. Needs level 23. */
+            background?: string[];
             /** @description Consent categories that each event must grant. */
             consent?: string[];
+            /** @description Copy an identify call's context.timezone into the trait timezone. Needs level 23. */
+            copyTimezone?: boolean;
             /** Format: date-time */
             created: string;
             /**
@@ -2428,8 +2438,12 @@ export interface components {
              */
             deduplicateBy?: string;
             dropCrawlers?: boolean;
+            /** @description Drop the calls that Usher's destinations have sent. Needs level 23. */
+            dropEchoes?: boolean;
             key: string;
             name: string;
+            /** @description Side effects of the options that this request has set. */
+            notes?: string[];
             /**
              * @description The pages that may use the key; none means all.
              * @example [
@@ -3317,19 +3331,31 @@ export interface components {
             share: number;
             value: unknown;
         };
+        KeyDefaults: {
+            public: components["schemas"]["KeyOptions"];
+            server: components["schemas"]["KeyOptions"];
+        };
         KeyList: {
+            /** @description The options of a new key, at the installation's level. */
+            defaults: components["schemas"]["KeyDefaults"];
             keys: components["schemas"]["WriteKey"][];
             next?: string;
         };
         KeyOptions: {
+            /** @description This server key's calls that open no session: events, identify or group. Needs level 23. */
+            background?: string[];
             /** @description Consent categories that each event must grant. */
             consent?: string[];
+            /** @description Copy an identify call's context.timezone into the trait timezone. Needs level 23. */
+            copyTimezone?: boolean;
             /**
              * @description A property. A user's events that share their name and its value count once. Empty is none.
              * @example order_id
              */
             deduplicateBy?: string;
             dropCrawlers?: boolean;
+            /** @description Drop the calls that Usher's destinations have sent. Needs level 23. */
+            dropEchoes?: boolean;
             /**
              * @description The pages that may use the key; none means all.
              * @example [
@@ -4640,8 +4666,12 @@ export interface components {
             more?: boolean;
         };
         WriteKey: {
+            /** @description This server key's calls that open no session: events, identify or group. Needs level 23. */
+            background?: string[];
             /** @description Consent categories that each event must grant. */
             consent?: string[];
+            /** @description Copy an identify call's context.timezone into the trait timezone. Needs level 23. */
+            copyTimezone?: boolean;
             /** Format: date-time */
             created: string;
             /**
@@ -4650,7 +4680,11 @@ export interface components {
              */
             deduplicateBy?: string;
             dropCrawlers?: boolean;
+            /** @description Drop the calls that Usher's destinations have sent. Needs level 23. */
+            dropEchoes?: boolean;
             name: string;
+            /** @description Side effects of the options that this request has set. */
+            notes?: string[];
             /**
              * @description The pages that may use the key; none means all.
              * @example [

@@ -6,15 +6,20 @@
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
   import LinesField from './LinesField.svelte'
-  import { lines } from './words'
+  import { keySwitches, lines } from './words'
 
   /** Creates a write key, or changes the options of one. */
   let {
     key,
+    defaults,
     saved,
     close,
-  }: { key?: Schemas['WriteKey']; saved: (created?: Schemas['CreatedKey']) => Promise<void>; close: () => void } =
-    $props()
+  }: {
+    key?: Schemas['WriteKey']
+    defaults: Schemas['KeyDefaults']
+    saved: (key: Schemas['WriteKey'] | Schemas['CreatedKey']) => Promise<void>
+    close: () => void
+  } = $props()
 
   let form = $state(
     untrack(() => ({
@@ -26,11 +31,13 @@
       consent: key?.consent?.join('\n') ?? '',
       deduplicateBy: key?.deduplicateBy ?? '',
       rate: String(key?.rate || ''),
-      parseUserAgent: key?.parseUserAgent ?? false,
-      dropCrawlers: key?.dropCrawlers ?? false,
+      background: (key ?? defaults.server).background?.join('\n') ?? '',
     })),
   )
   const isPublic = $derived(form.use === 'public')
+  /** The switches that were clicked. The others follow the key, or the defaults of the chosen kind. */
+  const clicked = $state<Schemas['KeyOptions']>({})
+  const shown = $derived({ ...(key ?? (isPublic ? defaults.public : defaults.server)), ...clicked })
 
   async function submit() {
     const options: Schemas['KeyOptions'] = {
@@ -42,12 +49,11 @@
       consent: lines(form.consent),
       deduplicateBy: form.deduplicateBy.trim(),
       rate: Number(form.rate),
-      parseUserAgent: form.parseUserAgent,
-      dropCrawlers: form.dropCrawlers,
+      ...(!isPublic && { background: lines(form.background) }),
+      ...clicked,
     }
     if (!key) return saved(await rest('POST', 'keys', { name: form.name.trim(), public: isPublic, ...options }))
-    await rest('PATCH', `keys/${encodeURIComponent(key.name)}`, options)
-    return saved()
+    return saved(await rest('PATCH', `keys/${encodeURIComponent(key.name)}`, options))
   }
 </script>
 
@@ -79,6 +85,12 @@
         hint="One on each line, such as status or plan_*. This key may not set them, but may withdraw a consent."
         bind:value={form.serverOnlyTraits}
       />
+    {:else}
+      <LinesField
+        label="Background calls"
+        hint="These open no session. One on each line: an event such as Email *, or identify for updates outside a visit."
+        bind:value={form.background}
+      />
     {/if}
     <LinesField
       label="Required consent"
@@ -98,6 +110,9 @@
       pattern="[0-9]*"
     />
   </div>
-  <label class="check"><input type="checkbox" bind:checked={form.parseUserAgent} />Add device, browser and OS</label>
-  <label class="check"><input type="checkbox" bind:checked={form.dropCrawlers} />Drop events from bots</label>
+  {#each keySwitches as [option, label] (option)}
+    <label class="check">
+      <input type="checkbox" bind:checked={() => shown[option] ?? false, (on) => (clicked[option] = on)} />{label}
+    </label>
+  {/each}
 </Dialog>

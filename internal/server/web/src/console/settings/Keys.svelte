@@ -3,22 +3,33 @@
   import Loading from '../Loading.svelte'
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
-  import { listAll } from '../rest'
+  import { listAll, rest } from '../rest'
   import { number } from '../words'
   import KeyForm from './KeyForm.svelte'
   import Remove from './Remove.svelte'
   import Secrets from './Secrets.svelte'
-  import { day } from './words'
+  import { day, keySwitches } from './words'
 
   type Key = Schemas['WriteKey']
 
   const keys = new Polled(10_000, (signal) => listAll<Key>('keys', 'keys', signal))
+  const first = new Polled(60_000, (signal) => rest<Schemas['KeyList']>('GET', 'keys?limit=1', undefined, signal))
+  const error = $derived(keys.error || first.error)
+  let notes = $state.raw<string[]>([])
   let editing = $state.raw<{ key?: Key }>()
   let created = $state.raw<Schemas['CreatedKey']>()
 
-  async function saved(key?: Schemas['CreatedKey']) {
+  async function saved(key: Key | Schemas['CreatedKey']) {
     await keys.refresh()
-    ;[editing, created] = [undefined, key]
+    editing = undefined
+    created = 'secret' in key ? key : undefined
+    notes = (key.notes ?? []).map((note) => `${key.name}: ${note}`)
+  }
+
+  function optionsOf(key: Key): string {
+    const on: string[] = keySwitches.filter(([option]) => key[option]).map(([, , short]) => short)
+    if (key.background) on.push(`Background: ${key.background.join(', ')}`)
+    return on.join(' · ')
   }
 </script>
 
@@ -26,11 +37,12 @@
   <p class="quiet">A write key lets a site, an app or a server send events to the gateway.</p>
   <button class="button main" onclick={() => (editing = {})}>New write key</button>
 </div>
-{#if keys.error}<p class="warning" role="status">{keys.error}</p>{:else if !keys.value}<Loading />{/if}
+{#each notes as note (note)}<p class="warning" role="status">{note}</p>{/each}
+{#if error}<p class="warning" role="status">{error}</p>{:else if !keys.value}<Loading />{/if}
 {#if keys.value}
   <Table
     label="Write keys"
-    columns={['Name', 'Type', 'Origins', 'Rate limit', 'Created', 'Actions']}
+    columns={['Name', 'Type', 'Origins', 'Options', 'Rate limit', 'Created', 'Actions']}
     right={['Actions']}
   >
     <!-- Earlier releases could store one name twice. -->
@@ -39,6 +51,7 @@
         <th scope="row">{key.name}</th>
         <td>{key.public ? 'Public' : 'Server'}</td>
         <td class="wraps">{key.origins?.join(', ') || 'All'}</td>
+        <td class="wraps">{optionsOf(key)}</td>
         <td>{key.rate ? `${number(key.rate)}/s` : 'None'}</td>
         <td>{day(key.created)}</td>
         <td class="right">
@@ -49,11 +62,13 @@
         </td>
       </tr>
     {:else}
-      <tr><td class="quiet" colspan="6">No write keys yet.</td></tr>
+      <tr><td class="quiet" colspan="7">No write keys yet.</td></tr>
     {/each}
   </Table>
 {/if}
-{#if editing}<KeyForm key={editing.key} {saved} close={() => (editing = undefined)} />{/if}
+{#if editing && first.value}
+  <KeyForm key={editing.key} defaults={first.value.defaults} {saved} close={() => (editing = undefined)} />
+{/if}
 {#if created}
   <Secrets
     title="Write key {created.name}"

@@ -59,4 +59,5 @@
     <input class="mono" value={created.secret} readonly onfocus={(e) => e.currentTarget.select()} />
   </label>
   <p>Copy the secret now: it is shown only once. Your server needs it for logins. Never put it in a page.</p>
+  {#each created.notes ?? [] as note (note)}<p role="status">Note: {note}</p>{/each}
 {/if}

@@ -1,7 +1,7 @@
 import { defineConfig } from '@playwright/test'
 
 // The browser reaches loopback only.
-const args = ['--no-sandbox', '--disable-background-networking', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
+const args = ['--no-sandbox', '--disable-background-networking', '--no-proxy-server', '--host-resolver-rules=MAP *.shop.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
 
 // The browser is the system's own. Every wait is for something that happens;
 // the limits are only reached when it does not.

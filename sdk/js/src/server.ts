@@ -90,21 +90,50 @@ export function createServerClient({ url, token, timeout, onError }: ServerOptio
   }
 }
 
-/**
- * Returns the anonymous ID of this package or Segment's SDK from a Cookie header. A visitor can edit it to name a
- * customer, so only a UUID is accepted. User IDs may be UUIDs too: pass it to `lookUp` as `{ anonymousId }`.
- */
-export function anonymousId(cookies: string | null | undefined): string | undefined {
-  const own = /(?:^|;)\s*usher_visitor=([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})\./
-  const segment = /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i
-  return (own.exec(cookies ?? '') ?? segment.exec(cookies ?? ''))?.[1]
+/** Returns the values of the cookies with a name. A host and its domain can each have one. */
+function cookieValues(cookies: string | null | undefined, name: string): string[] {
+  const pairs = (cookies ?? '').split(';').map((pair) => pair.trim())
+  return pairs.filter((pair) => pair.startsWith(`${name}=`)).map((pair) => pair.slice(name.length + 1))
+}
+
+const unquote = (text: string): string => text.replace(/^(?:%22|")|(?:%22|")$/g, '')
+
+/** RudderStack stores a prefix, and then the ID's JSON in Base64. */
+function decodeRudderStack(value: string): string {
+  try {
+    return unquote(atob(decodeURIComponent(value).replace(/^RS_ENC_v3_/, '')))
+  } catch {
+    return ''
+  }
 }
 
 /**
- * Answers the request of a client with the option `renewCookie`: it sets the visitor's cookie again for a year, unchanged.
- * It sets none if the request has none, or one that the client cannot have written.
+ * Returns the anonymous ID from a Cookie header: that of this package, or else of Segment's, Hightouch's or RudderStack's
+ * SDK. A visitor can edit it to name a customer, so only a UUID is accepted. User IDs may be UUIDs too: pass it to
+ * `lookUp` as `{ anonymousId }`.
  */
-export function renewCookie({ method, headers }: Pick<Request, 'method' | 'headers'>): Response {
+export function anonymousId(cookies: string | null | undefined): string | undefined {
+  const ids = [
+    ...cookieValues(cookies, 'usher_visitor').map((value) => value.substring(0, value.indexOf('.'))),
+    ...cookieValues(cookies, 'ajs_anonymous_id').map(unquote),
+    ...cookieValues(cookies, 'htjs_anonymous_id').map(unquote),
+    ...cookieValues(cookies, 'rl_anonymous_id').map(decodeRudderStack),
+  ]
+  return ids.find((id) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id))
+}
+
+type RenewalRequest = Pick<Request, 'method' | 'headers'>
+
+/**
+ * Answers the request of a client with the option `renewCookie`: it sets the visitor's cookie again for a year, unchanged.
+ * It sets none if the request has none, or one that the client cannot have written. Pass the client's `cookieDomain`.
+ */
+export function renewCookie(request: RenewalRequest, options: { cookieDomain?: string }): Response
+// Without options, it can itself be a route's handler, to which a framework passes a second argument of its own.
+export function renewCookie(request: RenewalRequest): Response
+export function renewCookie({ method, headers }: RenewalRequest, options?: { cookieDomain?: string }): Response {
+  const domain = options?.cookieDomain
+  if (domain && !/^[\w.-]+$/.test(domain)) throw new TypeError('cookieDomain must be a domain, such as example.com')
   // A cache that stored the response would give one visitor's IDs to others.
   const reply = new Headers({ 'Cache-Control': 'no-store' })
   if (method !== 'POST') {
@@ -112,11 +141,15 @@ export function renewCookie({ method, headers }: Pick<Request, 'method' | 'heade
     return new Response(null, { status: 405, headers: reply })
   }
   // The client reads the first cookie of this name. The user ID has only what encodeURIComponent returns.
-  const cookie = /(?:^|;) *(usher_visitor=[^;]*)/.exec(headers.get('Cookie') ?? '')?.[1] ?? ''
-  if (/^usher_visitor=[\w-]{36}\.[\w.!~*'()%-]{0,4000}$/.test(cookie)) {
+  const [value = '', second] = cookieValues(headers.get('Cookie'), 'usher_visitor')
+  if (domain && second) {
+    // The header does not say which is the domain's, so this only deletes the host's.
+    reply.set('Set-Cookie', 'usher_visitor=; Max-Age=0; Path=/')
+  } else if (/^[\w-]{36}\.[\w.!~*'()%-]{0,4000}$/.test(value)) {
     // Behind a proxy that ends TLS, the request's URL does not have the page's scheme.
     const secure = headers.get('Origin')?.startsWith('http:') ? '' : '; Secure'
-    reply.set('Set-Cookie', `${cookie}; Max-Age=${365 * 86400}; Path=/; SameSite=Lax${secure}`)
+    const scope = domain ? `; Domain=${domain}` : ''
+    reply.set('Set-Cookie', `usher_visitor=${value}; Max-Age=${365 * 86400}; Path=/; SameSite=Lax${secure}${scope}`)
   }
   return new Response(null, { status: 204, headers: reply })
 }

@@ -5,7 +5,7 @@ import { followLife, isOpen, openChannel, type Phase } from './life.js'
 import { type Call, createQueue, queueMax } from './queue.js'
 import type { ClientOptions, Tracker } from './types.js'
 
-type Options = Pick<ClientOptions, 'waitForConsent' | 'withdrawn' | 'renewCookie'>
+type Options = Pick<ClientOptions, 'waitForConsent' | 'withdrawn' | 'renewCookie' | 'cookieDomain'>
 
 // crypto.randomUUID exists only on HTTPS pages.
 const hexDigit = () => (crypto.getRandomValues(new Uint8Array(1))[0]! % 16).toString(16)
@@ -23,11 +23,13 @@ function hold(list: Call[], call: Call) {
  * page that was not open also compares the cookie with the one that it last saw, before it sends or writes anything: a
  * deleted cookie means a withdrawal, and another anonymous ID a logout. An open page concludes nothing from a missing
  * cookie, which may have expired.
+ *
+ * No message reaches another subdomain. So with `cookieDomain`, an open page compares the cookie too.
  */
 export function createTracker(base: string, query: string, options: Options, host: Host) {
   const life = followLife()
   life.on(changePhase) // before the queue and the stream resume
-  const cookie = createCookie(options.renewCookie)
+  const cookie = createCookie(options.renewCookie, options.cookieDomain)
   const credential = createCredential(
     async (): Promise<string> => (granted && isOpen(life.phase) ? connection.userToken() : ''),
     () => queue.update(credential.sign),
@@ -43,7 +45,7 @@ export function createTracker(base: string, query: string, options: Options, hos
   const unseen: Call[] = [] // calls that wait for the activation of a prerendered page
   let outdated = false // the user has changed since the page was prerendered
   let refuser: Ids = {} // who has refused tracking; only in memory, to address their withdrawals
-  let seen: Ids = {} // the cookie as the page last saw it; up to date only while the page is not open
+  let seen: Ids = {} // the cookie as the page last saw it; up to date only while it compares
   let createdId: string | undefined // the anonymous ID that this page made up
   let otherPages: BroadcastChannel | undefined // carries withdrawals
   const connection = createConnection(base, query, life, {
@@ -72,6 +74,7 @@ export function createTracker(base: string, query: string, options: Options, hos
 
   function send(call: Call) {
     if (connection.hasSdk()) return connection.warn('event not sent: this page has an event SDK, so call that instead')
+    cookie.moveToDomain()
     const before = cookie.read()
     const userId = (call.userId ?? before.userId) || undefined
     const otherPerson = before.userId && before.userId !== userId
@@ -122,7 +125,7 @@ export function createTracker(base: string, query: string, options: Options, hos
 
   function record(call: Call) {
     if (life.phase === 'prerendered') return hold(unseen, call)
-    if (life.phase === 'cached') catchUp() // the site's pageshow listener may run before the client's
+    catchUpIfNeeded()
     if (call.type === 'reset') {
       writeIds(granted && cookie.read().anonymousId ? uuid() : '')
       return signOut()
@@ -175,7 +178,7 @@ export function createTracker(base: string, query: string, options: Options, hos
     })
   }
 
-  // Applies what the site's other pages did while this one was not open.
+  // Applies what the site's other pages did without a message to this one.
   function catchUp() {
     const before = seen
     noteCookie()
@@ -183,6 +186,11 @@ export function createTracker(base: string, query: string, options: Options, hos
     if (!before.anonymousId || before.anonymousId === seen.anonymousId) return
     if (seen.anonymousId) connection.followLogout()
     else refuse(before)
+  }
+
+  // A cached page can get a call, because the site's pageshow listener may run before the client's.
+  function catchUpIfNeeded(): void {
+    if (life.phase === 'cached' || (options.cookieDomain && isOpen(life.phase))) catchUp()
   }
 
   // A prerendered page was made for whoever was signed in then, so it must not undo a later logout or sign-in.
@@ -198,7 +206,7 @@ export function createTracker(base: string, query: string, options: Options, hos
 
   function changePhase(before: Phase) {
     const earlier = seen
-    if (!isOpen(before)) catchUp()
+    if (!isOpen(before) || options.cookieDomain) catchUp()
     if (before === 'prerendered') activate(earlier)
     if (life.phase !== 'cached') return listen()
     noteCookie()
@@ -214,7 +222,7 @@ export function createTracker(base: string, query: string, options: Options, hos
     track: (event, properties, given) => record({ type: 'track', event, properties, messageId: given?.messageId }),
     identify: (id, traits) => record({ type: 'identify', userId: id === null ? '' : id?.toString(), traits }),
     consent(decision, categories) {
-      if (life.phase === 'cached') catchUp()
+      catchUpIfNeeded()
       consentManagement = categories && { allowedConsentIds: categories }
       if (decision) return grant()
       const ids = cookie.read()
@@ -229,5 +237,6 @@ export function createTracker(base: string, query: string, options: Options, hos
   }
   noteCookie()
   listen()
+  if (options.cookieDomain) setInterval(catchUpIfNeeded, 1000)
   return Object.assign(connection.usher, tracker, { reset: () => record({ type: 'reset' }) })
 }

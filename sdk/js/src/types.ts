@@ -105,6 +105,8 @@ export interface ClientOptions extends ConnectOptions {
   withdrawn?: Record<string, boolean | string | number | (boolean | string | number)[]>
   /** A path on this site that the server's `renewCookie` answers, so that Safari keeps the visitor's cookie. */
   renewCookie?: string
+  /** Shares the visitor between the subdomains of a domain, such as `example.com`. Set it on all of them. */
+  cookieDomain?: string
   /** Tracks the GA4 e-commerce events in `window.dataLayer`. */
   dataLayer?: boolean
 }

@@ -35,6 +35,7 @@ type Preview struct {
 	drafts       []*audience.Definition
 	definitions  []audience.Versioned // of next
 	next         *rules.RuleSet
+	opened       *rules.RuleSet // see [Preview.openedRules]; nil until it is needed
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int

@@ -39,16 +39,17 @@ func (v *Preview) hasRecipients(d *audience.Definition) bool {
 }
 
 // countRecipients must be a run's last step, because it may change the rules once more.
-func (v *Preview) countRecipients(ctx context.Context, r *ruleChanger) error {
+func (v *Preview) countRecipients(ctx context.Context, r *ruleChanger) (err error) {
 	if !slices.ContainsFunc(v.drafts, v.hasRecipients) {
 		return nil
 	}
-	opened, err := v.openedRules(ctx)
-	if err != nil {
-		return err
+	if v.opened == nil {
+		if v.opened, err = v.openedRules(ctx); err != nil {
+			return err
+		}
 	}
-	if opened != v.next {
-		if err := v.replace(r, opened); err != nil {
+	if v.opened != v.next {
+		if err := v.replace(r, v.opened); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,11 @@ func TestAnnouncementAsksAtATerminalAndWarnsAScript(t *testing.T) {
 
 	env := apiEnvironment(t, in, "admin")
 	push := write(t, "push.yaml", "{destination: push, audience: news, mode: trigger, rate: 1/s, max_age: 3s, url: '"+receiver.URL+"'}")
-	wantParts(t, runIn(t, env, "apply", push), "exit 0", reach, "sent by push", "only about 3 of those 4 messages")
+	got := runIn(t, env, "apply", push)
+	wantParts(t, got, "exit 0", reach, "sent by push", "only about 3 of those 4 messages")
+	if strings.Contains(got, "are not sent") {
+		t.Errorf("got the notice of an ordinary trigger:\n%s", got)
+	}
 	wantParts(t, runIn(t, env, "get"), " scheduled ", "(from 2090-11-26 10:00 until 2090-12-01 00:00 Europe/Paris)", " ended ")
 }
 

@@ -20,6 +20,7 @@ func (s *services) setChannel(ctx context.Context, preview *recorded.Preview, ch
 	if err != nil {
 		return err
 	}
+	preview.Hours = policy.Hours
 	preview.Reachable = func(user *session.Session, now int64) bool {
 		_, usable := policy.Usable(user.UserTraits(now).Trusted(policy.Address.Trait))
 		return usable

@@ -21,5 +21,8 @@ func deliveryOf(document, channel []byte) *schedule.Delivery {
 		Rate:    limits.RequestRate(limits.Items) * float64(limits.Items),
 		MaxAge:  cfg.MaxAge,
 	}
+	if cfg.Policy != nil {
+		delivery.Hours = cfg.Policy.Hours
+	}
 	return delivery
 }

@@ -167,6 +167,42 @@ func TestReviewWarnsOfDatesThatLoseMessages(t *testing.T) {
 
 	r.store("{audience: sale, status: paused, " + vipRule + "}")
 	r.review(sale("2090-06-01"), "news becomes active after its start")
+
+	r.store(channelWith("send_during: " + nineToNine))
+	r.review(mailCampaign("flash", vipRule+", schedule: {start: 2090-01-01, end: '2090-01-01T03:00'}"), "the hours of channel mail stay closed")
+	r.review(mailCampaign("flash", vipRule+", schedule: {start: 2090-01-01, end: 2090-01-01}"))
+}
+
+func TestChangeOfAChannelsHoursAdvisesEachCampaign(t *testing.T) {
+	t.Parallel()
+	r := newTimingRig(t, channelWith("send_during: "+nineToNine),
+		"{entity: order, id: order_id, events: [Ordered], owned: true}", "{audience: banner, when: {audience: read}}",
+		mailCampaign("brief", "when: {event: Searched, within: 2h}, "+onlyOnce),
+		mailCampaign("copied", vipRule+", enter_during: "+nineToNine),
+		mailCampaign("limited", vipRule+", "+onlyOnce),
+		mailCampaign("noon", vipRule+", enter_during: {hour: 12}"),
+		mailCampaign("orders", "scope: order, "+vipRule+", "+onlyOnce),
+		mailCampaign("over", vipRule+", schedule: {end: 2020-01-01}, "+onlyOnce),
+		mailCampaign("read", vipRule))
+	wantAdvice := func(review *control.Review, want string) {
+		t.Helper()
+		var got []string
+		for _, c := range review.CampaignHours {
+			got = append(got, c.Destination+" "+c.Advice)
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	review := r.review(channelWith("send_during: {hour: {gte: 8, lt: 20}}"), "copied still has the former hours", "limited limits its entries")
+	wantAdvice(review, "brief short, copied copy, limited copy, noon own, orders entity, read shared")
+	if got := review.Warnings.Error(); !strings.Contains(got, "the campaigns brief, copied, limited, noon, orders, read") {
+		t.Errorf("got %s, want a note with the campaigns", got)
+	}
+	wantAdvice(r.review(channelWith("rate: 1/s"), "copied still has"), "brief same, copied copy, limited same, noon own, orders entity, read same")
+	wantAdvice(r.review(mailCampaign("limited", vipRule+", "+onlyOnce)), "limited copy")
+	wantAdvice(r.review(mailCampaign("new", "follow: true, when: {audience: brief}, enter_during: "+nineToNine), "before morning"), "new short")
+	r.review("{audience: new, when: {event: Searched}, enter_during: " + nineToNine + "}") // the file's own check has warned
 }
 
 func TestRepeatableTriggersReadTheUsersZoneWithoutALimit(t *testing.T) {

@@ -224,6 +224,7 @@ func (f *facts) uncounted(m, since *audience.Match, within audience.Window) (v v
 		v = f.beforeLaunch(last)
 	case within.Last > 0 && last.Occurred+int64(within.Last) <= f.now.At:
 		v = verdict{code: TooLate, text: say("{} is too long ago for the rule", happened(last))}
+		v.metAt = last.Occurred + int64(within.Last) - 1
 	case within.Session && (f.now.Session == nil || last.Occurred < *f.now.Session):
 		v = verdict{code: TooLate, text: say("{} counted only during that visit", happened(last))}
 	}

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -31,6 +32,8 @@ type verdict struct {
 	detail string
 	// due is set in place of a code for a wait that ends without an entry. [facts.atDue] then continues the text.
 	due int64
+	// metAt is an instant at which the rule is probably met although no entry follows, or 0.
+	metAt int64
 	// oneOfSeveral is set if the text is about a condition for which the rule accepts another.
 	oneOfSeveral bool
 }
@@ -61,7 +64,7 @@ func (f *facts) judge() verdict {
 		}
 		return v
 	}
-	v := f.withoutEntry(next)
+	v := f.missedHours(f.withoutEntry(next), began)
 	if i := slices.IndexFunc(f.entries, func(d destination.Delivery) bool { return d.Outcome == destination.OutcomeDelivered }); i >= 0 {
 		v.text = say("{}; an earlier message was sent at {}", v.text, f.entries[i].SettledAt)
 	}
@@ -103,6 +106,7 @@ func (f *facts) noOwner() verdict {
 func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 	enrollment := f.Enrollments[f.rule.Audience]
 	inactive := campaigns.InactiveOriginal(f.rule, f.all)
+	late, isLate := f.tooLateForSchedule(f.now)
 	switch {
 	case f.Expired, f.Seq == 0 && f.LastMessage == 0:
 		return verdict{code: NoRecord, text: say("Nothing is stored under this ID: it has had no activity, or was erased, or has expired")}
@@ -120,6 +124,8 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 		return f.scheduled(next)
 	case f.now.Member:
 		return verdict{code: Unknown, text: say("Entered at {}, but whether a message was sent is not recorded", instant(*f.now.Since))}
+	case isLate:
+		return late
 	case f.original != nil && !f.original.now.Member:
 		return f.outsideOriginal()
 	}
@@ -149,6 +155,9 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 	due := instant(next.At)
 	switch {
 	case next.Cause == membership.CauseRuleChanged:
+		if v, ok := f.silentStart(next.At); ok {
+			return v
+		}
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began before the launch or a change of the rule, so it brings no message", due)}
 	case next.Imported:
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began with an imported or old event, so it brings no message", due)}
@@ -159,6 +168,9 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 		if gate := limitOf(of.now); gate != nil && of.now.When.True {
 			return verdict{code: Capped, text: say("{}, so the next message is due at {}", limitText(gate), due), detail: gate.Text}
 		}
+	}
+	if v, ok := f.postponed(next.At); ok {
+		return v
 	}
 	if f.Channel == "" {
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", due)}
@@ -176,8 +188,12 @@ func (f *facts) gated(x *membership.Explanation) (verdict, bool) {
 	}
 	for _, gate := range x.Gates {
 		switch {
-		case gate.Rule == "hold_for" && gate.Until != nil:
+		case (gate.Rule == "hold_for" || gate.Rule == scheduleGate) && gate.Until != nil:
 			return f.atDue(*gate.Until, say(stillWaiting)), true
+		case gate.Rule == hoursGate:
+			v := f.atDue(*gate.Until, say(stillWaiting))
+			v.metAt = x.At
+			return v, true
 		case gate.Rule == "on_session_end":
 			return verdict{code: Condition, text: say("Matches the rule, but enters only during a visit"), detail: gate.Text}, true
 		}
@@ -210,11 +226,20 @@ func limitText(gate *membership.Gate) Sentence {
 
 // atDue continues a sentence about a wait that ends without an entry, by a replay up to that instant.
 func (f *facts) atDue(due int64, start Sentence) verdict {
+	v := f.replayedAt(due, start)
+	v.metAt = due
+	return v
+}
+
+func (f *facts) replayedAt(due int64, start Sentence) verdict {
 	passed := due <= f.now.At
 	x := f.explainAt(due)
 	if x != nil && x.Version == f.now.Version && len(x.Unknown) == 0 {
-		gate := limitOf(x)
+		gate, later := limitOf(x), cmp.Or(gateOf(x, hoursGate), gateOf(x, scheduleGate))
+		late, isLate := f.tooLateForSchedule(x)
 		switch {
+		case isLate:
+			return late
 		case x.Member && !passed: // the list of transitions ahead was full
 			return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", instant(due))}
 		case x.Member:
@@ -225,6 +250,8 @@ func (f *facts) atDue(due int64, start Sentence) verdict {
 			return verdict{code: Capped, text: say("{}, but had entered too often or too recently when the message was due at {}", start, instant(due)), detail: gate.Text}
 		case gate != nil && x.When.True:
 			return verdict{code: Capped, text: say("{}, but has entered too often or too recently for a message at {}", start, instant(due)), detail: gate.Text}
+		case later != nil && x.When.True && *later.Until > due:
+			return f.replayedAt(*later.Until, start)
 		case !x.When.True && passed:
 			return verdict{code: Condition, text: say("{}, but the whole rule was not met at {}", start, instant(due))}
 		case !x.When.True:

@@ -13,6 +13,9 @@ func (f *facts) outcome(d *destination.Delivery) verdict {
 	case destination.OutcomeDelivered:
 		return verdict{code: Sent, text: say("Sent at {}", d.SettledAt)}
 	case destination.OutcomePending:
+		if !d.DueAt.IsZero() {
+			return f.deferred(d)
+		}
 		if d.Hold != nil && f.State == destination.StateRunning {
 			return held(d)
 		}
@@ -66,6 +69,9 @@ func (f *facts) skipped(d *destination.Delivery) verdict {
 	case d.Ownerless:
 		cause = say("this {} had no owner when the message was due, and no address has been found since", f.scope)
 	case skip == destination.SkipRuleChanged:
+		if silent, ok := f.silentStart(d.At.UnixMilli()); ok {
+			return silent
+		}
 		v.code, v.text = BeforeLaunch, say("Qualified before the launch or a change of the rule, so the entry at {} brought no message", d.At)
 		return v
 	case skip == destination.SkipMerged:
@@ -74,8 +80,13 @@ func (f *facts) skipped(d *destination.Delivery) verdict {
 	case d.Exit != nil && d.Exit.Cause == usher.CauseEvent && d.Exit.Event != "":
 		v.code, v.text = Cancelled, say("{} at {}, before the message could be sent", d.Exit.Event, d.Exit.At)
 		return v
+	case d.Exit != nil && f.scheduleAt(d.Exit.At.UnixMilli()) != nil:
+		cause = say("the campaign had ended")
 	}
 	v.text = say("Not sent at {}: {}", d.SettledAt, cause)
+	if d.Deferred {
+		v.text = say("{}; the channel's quiet hours had put it off", v.text)
+	}
 	if !d.OpenUntil.IsZero() {
 		v.text = say("{}; it is tried again until {}", v.text, d.OpenUntil)
 	}

@@ -60,12 +60,13 @@ func playFollower(t *testing.T, key membership.AudienceKey, rule, story string, 
 	return f
 }
 
-// playAudience returns the facts about "a", which has the rule, or about its followers "plain" and "measured".
+// playAudience returns the facts about "a", which has the rule, or about its followers "plain", "measured" and "by-day".
 func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, until int64) *facts {
 	t.Helper()
 	const follows = "follow: true, when: {audience: a}"
-	const format = "[{audience: a, %s}, {audience: plain, %s}, {audience: measured, %s}]"
-	parsed, err := rules.Parse("", fmt.Appendf(nil, format, rule, follows, follows+holdout))
+	const format = "[{audience: a, %s}, {audience: plain, %s}, {audience: measured, %s}, {audience: by-day, %s}]"
+	const hours = ", enter_during: {hour: {gte: 9, lt: 21}, tz: Europe/Paris}"
+	parsed, err := rules.Parse("", fmt.Appendf(nil, format, rule, follows, follows+holdout, follows+hours))
 	testutil.Must(t, err)
 	all := make(map[membership.AudienceKey]*audience.Definition)
 	var versioned []audience.Versioned

@@ -1865,7 +1865,14 @@ components:
           type: string
         audience:
           type: string
+        deferred:
+          description: The message waited for its channel's hours before it was skipped.
+          type: boolean
         destination:
+          type: string
+        dueAt:
+          description: "For quiet_hours: when the hours begin."
+          format: date-time
           type: string
         exit:
           $ref: "#/components/schemas/DestinationExit"
@@ -1891,7 +1898,7 @@ components:
           description: "For the skip reason no_address: the entry is that of an entity without an owner."
           type: boolean
         reason:
-          description: The skip reason, or the error.
+          description: The skip reason, or the error. A pending message that waits for its channel's hours has quiet_hours.
           type: string
         settledAt:
           description: When it was delivered, was skipped or failed.
@@ -1901,6 +1908,9 @@ components:
           enum:
             - entered
             - exited
+          type: string
+        zone:
+          description: "For quiet_hours: the IANA time zone in which the hours were read."
           type: string
       required:
         - destination
@@ -2028,6 +2038,10 @@ components:
     DestinationRedriven:
       additionalProperties: false
       properties:
+        deferred:
+          description: Dead letters that now wait for their channel's hours. They need no further redrive.
+          format: int64
+          type: integer
         failed:
           description: Dead letters that failed again. They remain.
           format: int64
@@ -2077,6 +2091,11 @@ components:
           type: integer
         deadLetters:
           description: Dead letters that wait for a redrive.
+          format: int64
+          minimum: 0
+          type: integer
+        deferred:
+          description: Messages that were put off until their channel's hours. They are not in pending, and later count as delivered, skipped or dead-lettered.
           format: int64
           minimum: 0
           type: integer
@@ -2602,7 +2621,11 @@ components:
           format: int64
           type: integer
         pending:
-          description: Not yet attempted, or waiting for a retry.
+          description: Not yet attempted, or waiting for a retry or for the channel's hours.
+          format: int64
+          type: integer
+        quietHours:
+          description: "Not a stage: the pending users whose message waits for the channel's hours."
           format: int64
           type: integer
         skipped:
@@ -2624,6 +2647,7 @@ components:
         - skipped
         - earlier
         - open
+        - quietHours
         - deliveries
         - converted
       type: object

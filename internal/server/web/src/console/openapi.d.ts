@@ -2564,7 +2564,14 @@ export interface components {
              */
             at: string;
             audience: string;
+            /** @description The message waited for its channel's hours before it was skipped. */
+            deferred?: boolean;
             destination: string;
+            /**
+             * Format: date-time
+             * @description For quiet_hours: when the hours begin.
+             */
+            dueAt?: string;
             /** @description For the skip reason left: the exit that cancelled the trigger. */
             exit?: components["schemas"]["DestinationExit"];
             /** @description For a trigger's pending entry that a gap holds. */
@@ -2582,7 +2589,7 @@ export interface components {
             outcome: "pending" | "delivered" | "skipped" | "failed";
             /** @description For the skip reason no_address: the entry is that of an entity without an owner. */
             ownerless?: boolean;
-            /** @description The skip reason, or the error. */
+            /** @description The skip reason, or the error. A pending message that waits for its channel's hours has quiet_hours. */
             reason?: string;
             /**
              * Format: date-time
@@ -2591,6 +2598,8 @@ export interface components {
             settledAt?: string;
             /** @enum {string} */
             type: "entered" | "exited";
+            /** @description For quiet_hours: the IANA time zone in which the hours were read. */
+            zone?: string;
         };
         DestinationDiscarded: {
             /**
@@ -2659,6 +2668,11 @@ export interface components {
         DestinationRedriven: {
             /**
              * Format: int64
+             * @description Dead letters that now wait for their channel's hours. They need no further redrive.
+             */
+            deferred?: number;
+            /**
+             * Format: int64
              * @description Dead letters that failed again. They remain.
              */
             failed: number;
@@ -2701,6 +2715,11 @@ export interface components {
              * @description Dead letters that wait for a redrive.
              */
             deadLetters: number;
+            /**
+             * Format: int64
+             * @description Messages that were put off until their channel's hours. They are not in pending, and later count as delivered, skipped or dead-lettered.
+             */
+            deferred?: number;
             /**
              * Format: int64
              * @description Transitions that the destination accepted, without redrives. A crash of the node can lose the last 5 seconds of each count.
@@ -3035,9 +3054,14 @@ export interface components {
             open: number;
             /**
              * Format: int64
-             * @description Not yet attempted, or waiting for a retry.
+             * @description Not yet attempted, or waiting for a retry or for the channel's hours.
              */
             pending: number;
+            /**
+             * Format: int64
+             * @description Not a stage: the pending users whose message waits for the channel's hours.
+             */
+            quietHours: number;
             /** @description By the reason of the latest skip, except no_address. */
             skipped: {
                 [key: string]: number;

@@ -134,7 +134,8 @@ export function createTracker(base: string, query: string, options: Options, hos
     const page = { path, url, search, title: document.title, referrer: document.referrer }
     if (call.type === 'page') call.properties = { ...page, ...(call.properties as object) }
     call.messageId ??= uuid()
-    Object.assign(call, { timestamp: new Date(), context: { page, locale: navigator.language } })
+    const timezone = Intl.DateTimeFormat().resolvedOptions().timeZone
+    Object.assign(call, { timestamp: new Date(), context: { page, locale: navigator.language, timezone } })
     // One person's consent does not cover the previous person's calls.
     if (call.userId !== undefined && held.some(({ userId }) => userId && userId !== call.userId)) discardHeld()
     if (granted) send(call)

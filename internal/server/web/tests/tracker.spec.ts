@@ -455,3 +455,16 @@ test("the first run shows a secret that signs its key's tokens", async ({ page }
   await open(page, `gateway: '${events}', writeKey: '${writeKey}', token: '${await signVisitor(secret, 'ann')}'`)
   await poll(page, 'usher.status()').toBe('connected')
 })
+
+test.describe('in Tokyo', () => {
+  test.use({ timezoneId: 'Asia/Tokyo' })
+
+  test('every call has the time zone', async ({ page }) => {
+    await open(page)
+    await page.evaluate(`usher.page(); usher.identify(undefined, { plan: 'free' })`)
+    await finish(page)
+    expect(sent).toMatchObject(
+      ['page', 'identify', 'track'].map((type) => ({ type, context: { timezone: 'Asia/Tokyo' } })),
+    )
+  })
+})

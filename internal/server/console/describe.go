@@ -23,7 +23,11 @@ func describeRule(d *audience.Definition) []Line {
 	if c, ok := d.When.(*audience.Trait); ok && c.Path == listdef.Trait(d.Audience) {
 		return []Line{{Text: "are on the uploaded list"}}
 	}
-	return describeCondition(d.When, 0, "")
+	lines := describeCondition(d.When, 0, "")
+	for i := range lines {
+		lines[i].Text = zoneInScope(lines[i].Text, d.Scope)
+	}
+	return lines
 }
 
 // summarizeRule describes an audience's rule in one sentence.
@@ -155,7 +159,9 @@ func describeLeaf(c audience.Condition) string {
 		return map[bool]string{true: "are known users", false: "are anonymous visitors"}[c.Known]
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
-	default: // hours and weekdays, and any future kind
+	case *audience.TimeOfDay:
+		return "are now within the hours " + describeHours(c)
+	default: // a new kind, which TestEveryKindInWords reports
 		return strings.TrimSpace("match the condition " + c.Label() + " " + c.Needs())
 	}
 }
@@ -173,6 +179,9 @@ func describeAction(m *audience.Match, not bool) string {
 	names := cmp.Or(strings.Join(m.Names, " or "), verb.whatever)
 	if not {
 		verb.did = "did not " + verb.do
+	}
+	if names == "*" && m.Call != audience.Track {
+		return strings.Replace(verb.did, " the ", " any ", 1)
 	}
 	return strings.TrimSpace(verb.did + " " + names)
 }
@@ -216,7 +225,11 @@ func describeAggregate(c *audience.Aggregate) string {
 		audience.Sum: "a sum of %s", audience.Avg: "an average %s", audience.Min: "a minimum %s", audience.Max: "a maximum %s",
 		audience.Distinct: "a distinct count of %s", audience.First: "a first %s", audience.Last: "a last %s",
 	}
-	return fmt.Sprintf(words[c.Kind], c.Source()) + " in " + describeEvents(&c.Match)
+	source := c.Source()
+	if c.Kind == audience.Distinct && source == "context.actor" {
+		source = "users"
+	}
+	return fmt.Sprintf(words[c.Kind], source) + " in " + describeEvents(&c.Match)
 }
 
 // describeCount describes a count's comparisons. None is true if they require a count of 0.

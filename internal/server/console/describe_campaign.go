@@ -13,7 +13,7 @@ var cartFormula = regexp.MustCompile(`^\(event == "([^"\\]+)" \? -1\.0 : 1\.0\)(
 const cartQuantity = `properties\.\?\w+\.orValue\(''\) in \['', null\] \? 1\.0 : double\(properties\.\w+\)` +
 	`|has\(properties\.\w+\) \? double\(properties\.\w+\) : 1\.0`
 
-// describeIdiom describes the conditions of the campaign templates by their purpose. It returns "" for any other.
+// describeIdiom describes the conditions of the templates and the builder by their purpose. It returns "" for any other.
 func describeIdiom(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Not:
@@ -21,6 +21,9 @@ func describeIdiom(c audience.Condition) string {
 			return "are not in a visit"
 		}
 	case *audience.Aggregate:
+		if c.Kind == audience.Last {
+			return describeLastView(c)
+		}
 		match := cartFormula.FindStringSubmatch(c.Formula)
 		names := c.Match.Names
 		subtracts := match != nil && len(names) == 2 && names[1] == match[1]
@@ -29,6 +32,22 @@ func describeIdiom(c audience.Condition) string {
 		}
 	}
 	return ""
+}
+
+// describeLastView describes the conditions of web/src/console/rule/device.ts. It returns "" for any other.
+func describeLastView(c *audience.Aggregate) string {
+	noun := map[string]string{
+		"context.device.type":      "a device type",
+		"context.os.name":          "an operating system",
+		"context.app.version":      "an app version",
+		"context.location.country": "a country",
+	}[c.Source()]
+	view := map[audience.CallType]string{audience.Page: "page on the site", audience.Screen: "screen in the app"}[c.Match.Call]
+	if noun == "" || view == "" || len(c.Match.Names) > 0 || c.Per != nil {
+		return ""
+	}
+	return "have " + noun + " that " + describeOperators(c.Operators) + " on their last " + view +
+		describeFilter(&c.Match) + describeWindow(c.Within) + describeSince(c.Since)
 }
 
 func isAtLeastOne(ops []audience.Operator) bool {

@@ -100,6 +100,9 @@ func describeZone(z audience.TimeZone) string {
 	if z == (audience.TimeZone{}) {
 		return ""
 	}
+	if z.Trait != "" {
+		return " (" + nameZone(z) + ")"
+	}
 	return " in " + z.String()
 }
 

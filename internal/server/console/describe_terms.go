@@ -14,10 +14,17 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 	var terms []string
 	add := func(applies bool, format string, args ...any) {
 		if applies {
-			terms = append(terms, fmt.Sprintf(format, args...))
+			terms = append(terms, zoneInScope(fmt.Sprintf(format, args...), d.Scope))
 		}
 	}
+	if s := d.Schedule; s != nil {
+		add(true, "The audience has members only %s.", describeDates(s))
+		add(s.Announce, "It is announced to all who qualify.")
+	}
 	add(d.HoldFor > 0, "They enter once that has been true for %s.", describeDuration(d.HoldFor))
+	if d.EnterDuring != nil {
+		add(true, "They enter only %s, and wait at other times.", describeHours(d.EnterDuring))
+	}
 	add(d.Linger > 0, "Members stay for %s after they stop matching.", describeDuration(d.Linger))
 	add(d.Cooldown > 0, "After an exit they cannot enter for %s.", describeDuration(d.Cooldown))
 	if d.MaxEntries != nil {

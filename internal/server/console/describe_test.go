@@ -30,7 +30,7 @@ func TestInShort(t *testing.T) {
 		"{trait: cards, some: {type: credit, due: {within_next: 7d}}, count: 2}":                                   "who have a trait cards that has 2 or more rows (where type is credit and due is within the next 7 days)",
 		"{trait: cards, some: {}, count: 0}":                                                                       "who have a trait cards that has no row",
 		"{trait: born, yearly: true, within_last: 1d, tz: Asia/Tokyo}":                                             "who have a trait born that has an anniversary within the last 1 day in Asia/Tokyo",
-		"{page: Home, within: {this: week, tz: {trait: zone}}}":                                                    "who viewed the page Home in this calendar week in the zone of trait zone (else UTC)",
+		"{page: Home, within: {this: week, tz: {trait: zone}}}":                                                    "who viewed the page Home in this calendar week (the time zone in the trait zone, or else UTC)",
 		"{context: app.version, lt: '1.10', version: true}":                                                        "who have a latest context field app.version that is less than 1.10 as a version",
 	} {
 		if got := summarizeRule(defined(t, when)); got != "Users "+want {
@@ -47,6 +47,9 @@ func TestEveryKindInWords(t *testing.T) {
 		got := summarizeRule(defined(t, example))
 		if strings.Contains(got, "%!") || strings.Contains(got, "  ") || strings.HasSuffix(got, " ") || strings.Contains(got, "<nil>") {
 			t.Errorf("%s: %q", example, got)
+		}
+		if strings.Contains(got, "match the condition") {
+			t.Errorf("%s: got %q, want words of its own in describeLeaf", example, got)
 		}
 	}
 }
@@ -80,6 +83,24 @@ func TestCartIsDescribedWithTheQuantityOfEachRelease(t *testing.T) {
 		const want = "Users who have a product left in their cart, counting A minus R within 1 day"
 		if got := summarizeRule(defined(t, when)); got != want {
 			t.Errorf("%s: got %q, want %q", quantity, got, want)
+		}
+	}
+}
+
+func TestHoursAndDevicesInWords(t *testing.T) {
+	t.Parallel()
+	const within = "are now within the hours "
+	for _, c := range []struct{ when, want string }{
+		{"{time: {hour: {gte: 9, lt: 21}, tz: {trait: timezone}}}", within + "from 09:00 to 21:00 (each person’s time zone, or else UTC)"},
+		{"{time: {hour: [23, 0, 12], tz: America/New_York}}", within + "from 12:00 to 13:00 or from 23:00 to 01:00 (America/New York time)"},
+		{"{time: {hour: {gt: 17}, weekday: [wed, mon, tue]}}", within + "from 18:00 to 24:00 on Monday to Wednesday (UTC)"},
+		{"{time: {weekday: [sun, mon, sat]}}", within + "from 00:00 to 24:00 on Monday, Saturday or Sunday (UTC)"},
+		{"{last: context.os.name, of: {type: screen}, within: 1d, eq: iOS}", "have an operating system that is iOS on their last screen in the app within 1 day"},
+		{"{last: context.os.name, of: {screen: Home}, within: 1d, eq: iOS}", "have a last context.os.name in Home within 1 day that is iOS"},
+		{"{page: '*', count: 0}", "did not view any page in this session"},
+	} {
+		if got := summarizeRule(defined(t, c.when)); got != "Users who "+c.want {
+			t.Errorf("%s:\n got %s\nwant Users who %s", c.when, got, c.want)
 		}
 	}
 }

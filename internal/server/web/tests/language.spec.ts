@@ -10,13 +10,12 @@ const conditions: [unknown, string][] = [
   ],
   [
     { trait: 'born', yearly: true, within_last: '1d', tz: { trait: 'zone' } },
-    'has an anniversary within the last 1 day in the zone of trait zone (else UTC)',
+    'has an anniversary within the last 1 day (the time zone in the trait zone, or else UTC)',
   ],
-  [{ context: 'app.version', lt: '1.10', version: true }, 'is less than 1.10 as a version'],
   [{ event: 'Added', where: { items: { some: { sku: 'hat' } } } }, 'items has a row (where sku is hat)'],
 ]
 
-test('the builder shows rows, anniversaries, versions and calendar windows, and keeps them', async ({ page }) => {
+test('the builder shows rows, anniversaries and calendar windows, and keeps them', async ({ page }) => {
   await using node = await new Node().start()
   const today = { event: 'Viewed', within: { this: 'day', tz: 'Asia/Tokyo' } }
   const all = (price: number) => [...conditions.map(([c]) => c), { ...today, where: { price: { gte: price } } }]
@@ -33,7 +32,7 @@ test('the builder shows rows, anniversaries, versions and calendar windows, and 
   }
   await expect(page.locator('[data-slot]', { hasText: 'in this calendar day in Asia/Tokyo' })).toBeVisible()
 
-  await page.locator('[data-slot="when.all.4 where.price"]').click()
+  await page.locator('[data-slot="when.all.3 where.price"]').click()
   await page.locator('input[aria-label=Value]').fill('25')
   const text = async () => (await page.locator('.cm-line').allTextContents()).join('\n')
   await expect.poll(async () => parse(await text()).when.all).toEqual(all(25))

@@ -198,7 +198,7 @@ test('every editor of the other condition kinds opens', async ({ page, node }) =
   }
   await typeRule(page, when)
   await expect(preview(page)).toBeVisible()
-  const slots = await page.locator('[data-slot]').all()
+  const slots = await page.locator('[data-slot]:not([data-slot$=" join"])').all()
   expect(slots.length).toBeGreaterThan(25)
   for (const one of slots) {
     await one.press('Enter')

@@ -2,7 +2,7 @@ import { expect, test } from '@playwright/test'
 import { parse } from 'yaml'
 import { isEditable, isTypable, parseOperand, setOperator } from '../src/console/rule/comparison'
 import { allLines, isPublic, unshown } from '../src/console/rule/settings'
-import { append, join, type Path, read, remove, rename, set } from '../src/console/rule/text'
+import { append, join, pair, type Path, read, remove, rename, set } from '../src/console/rule/text'
 import { Node } from './node'
 import { click, option, setDuration } from './steps/builder'
 
@@ -46,6 +46,7 @@ test('an edit changes one place, also at an anchor or an alias', () => {
   expectOnly(remove(text, ['carry', 'twice']), (d) => delete d.carry.twice)
   expectOnly(append(text, alias.slice(0, -1), { page: 'P' }), (d) => d.when.all[1].any.push({ page: 'P' }))
   expectOnly(join(text, alias, 'all', 'P'), (d) => (d.when.all[1].any[0] = { all: [d.when.all[0], 'P'] }))
+  expectOnly(pair(text, ['when', 'all', 2], 'any'), ({ when: { all } }) => all.splice(1, 2, { any: all.slice(1, 3) }))
   expectOnly(rename(text, anchor, 'event', 'page'), ({ when: { all } }) => {
     all[0] = { ...all[0], page: 'Viewed' }
     delete all[0].event

@@ -1,7 +1,8 @@
 <script lang="ts">
   import Condition from './Condition.svelte'
   import type { Explained } from './person'
-  import { clock, needed, plainly, span, value, when } from './words'
+  import { due } from './timing/due'
+  import { needed, plainly, span, value, when } from './words'
 
   /** One condition, with what was observed, and those that it joins. */
   let { of: x, now }: { of: Explained; now: number } = $props()
@@ -42,7 +43,7 @@
       {#if miss.hint}<p class="quiet">Hint: {miss.hint}.</p>{/if}
     {/if}
     {#if !joined && x.changes && x.changes > now}
-      <p class="time">{x.true ? 'true' : 'false'} for at least another {span(x.changes - now)}, until {clock(x.changes)}</p>
+      <p class="time">{x.true ? 'true' : 'false'} for at least another {span(x.changes - now)}, until {due(x.changes, now)}</p>
     {/if}
     {#if joined}
       <ul>

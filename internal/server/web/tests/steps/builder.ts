@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, type Page } from '@playwright/test'
-import { conditionChips, entityChips, settingChips } from '../../src/console/rule/chips'
+import { conditionChips, settingChips } from '../../src/console/rule/chips'
 
 export const password = 'a long password'
 
@@ -89,8 +89,8 @@ export async function newAttribute(page: Page, name: string) {
 
 /** Clicks a condition or setting in its menu, a chip, an underlined word or an entry of the open popover, then picks each name from the list that opens. */
 export async function click(page: Page, text: string, ...names: string[]) {
-  if (text in conditionChips || text in entityChips) await button(page, 'Add a condition').click()
-  if (settingChips.some(([name]) => name === text)) await button(page, 'Add a setting').click()
+  if (text in conditionChips('') || text in conditionChips('account')) await button(page, 'Add a condition').click()
+  if (settingChips('').some(([name]) => name === text)) await button(page, 'Add a setting').click()
   const within = (await popover(page).count()) ? popover(page) : definition(page)
   await within.getByRole('button', { name: text, exact: true }).last().click()
   for (const name of names) await pick(page, name)

@@ -6,6 +6,7 @@
   import { count } from '../words'
   import { byName, catalog, type Properties, rowFields } from './catalog.svelte'
   import { acceptsFilter, addFilter } from './comparison'
+  import { viewedField, views } from './device'
   import type { Draft } from './draft.svelte'
   import FieldName from './FieldName.svelte'
   import Names from './Names.svelte'
@@ -16,6 +17,7 @@
   import Sides from './Sides.svelte'
   import Span from './Span.svelte'
   import { isMapping, type Path, plain, rename as renamed, set } from './text'
+  import Timing from './Timing.svelte'
   import Value from './Value.svelte'
   import { setWithWaits } from './waits'
   import Window from './Window.svelte'
@@ -32,7 +34,7 @@
   const titles: Record<string, string> = {
     names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
     duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', user: 'Known or anonymous', more: 'Options',
-    factor: 'Quantity', aggregate: 'Calculation', period: 'Period', number: 'Number', field: 'Field name',
+    factor: 'Quantity', aggregate: 'Calculation', period: 'Period', number: 'Number', field: 'Field name', hours: 'Hours', dates: 'Dates', view: 'Site or app',
   }
 
   const ranges: Record<string, { label: string; min: number; max?: number; step: number }> = {
@@ -97,7 +99,7 @@
   onMount(() => {
     const box = of!.getBoundingClientRect()
     shift = Math.min(0, document.documentElement.clientWidth - 20 - box.right)
-    const first = of!.querySelector<HTMLElement>('input') ?? of!.querySelector<HTMLElement>('button')
+    const first = of!.querySelector<HTMLElement>(slot.kind === 'hours' ? 'select' : 'input') ?? of!.querySelector<HTMLElement>('button')
     first?.focus({ preventScroll: true })
   })
 </script>
@@ -129,13 +131,19 @@
     {#if !('some' in condition || 'per' in condition)}<Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />{/if}
     <Often {value} put={(to) => put([...slot.path, 'count'], to)} {done} />
   {:else if slot.kind === 'window'}
-    <Window path={[...slot.path, 'within']} {value} calendar={!('sequence' in condition)} {put} {choose} {done} />
+    <Window path={[...slot.path, 'within']} {value} calendar={!('sequence' in condition)} personal={!draft.scope} {put} {choose} {done} />
   {:else if slot.kind === 'duration'}
     <Span label={slot.key === 'within' ? 'within' : 'for'} {value} put={(to) => put([...slot.path, slot.key], to)} {done} />
   {:else if slot.kind === 'value'}
     <Value {draft} {slot} {condition} {properties} {done} />
   {:else if slot.kind === 'property' || slot.kind === 'factor'}
     <Property scope={draft.scope} {slot} {condition} {properties} {choose} />
+  {:else if slot.kind === 'hours' || slot.kind === 'dates'}
+    <Timing {draft} {slot} {done} />
+  {:else if slot.kind === 'view'}
+    {#each Object.entries(views) as [type, text] (type)}
+      <button class="option" aria-pressed={viewedField(condition)?.view === type} onclick={() => choose([...slot.path, 'of', 'type'], type)}>{text}</button>
+    {/each}
   {:else if slot.kind === 'aggregate'}
     {#each Object.entries(aggregates) as [word, text] (word)}
       <button class="option" aria-pressed={word in condition} onclick={() => rename(word, keyIn(condition, aggregates))}>{text}</button>

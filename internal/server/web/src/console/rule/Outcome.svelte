@@ -30,6 +30,9 @@
     {#if moves.delayed}
       <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They get no message.</p>
     {/if}
+    {#if moves.return}
+      <p class="also">{about(moves.return)} of those who exit can enter again after a wait, if they still qualify.</p>
+    {/if}
     {#each draft.checked?.triggers ?? [] as { destination, audience } (destination + audience)}
       {@const skipped = f.audiences[audience]?.enter}
       {#if skipped}<p class="also">{destination} sends no message to the {about(skipped)} who enter through this change, even if they were waiting for one.</p>{/if}
@@ -38,7 +41,7 @@
       <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${about(m.enter)} −${about(m.leave)}`).join(', ')}</p>
     {/if}
     <ul>
-      {#each f.people.slice(0, whole ? undefined : few) as p (p.key)}
+      {#each f.people.slice(0, whole ? undefined : few) as p, i (i)}
         <li><a class="one-line" href={person(p.key, draft.key, f.at, key)} title={p.key}>{short(p.key, 32)}</a><span class:new={p.enters}>{p.enters ? 'enters' : 'exits'}</span><span class="quiet one-line" title={because(p)}>{because(p)}</span></li>
       {/each}
     </ul>

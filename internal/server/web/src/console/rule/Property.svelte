@@ -80,7 +80,7 @@
   label="Property"
   action="Done"
   {options}
-  value={slot.text === '…' ? '' : slot.text}
+  value={factors ? slot.text : String(condition[key] ?? '')}
   pattern={factors && '[A-Za-z_]\\w*'}
   choose={take}
 />

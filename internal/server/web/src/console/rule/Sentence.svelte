@@ -1,10 +1,13 @@
 <script lang="ts">
   import { number } from '../words'
   import { nouns } from '../nouns'
+  import { zoneInScope } from '../timing/zone'
   import { isNotInVisit } from './cart'
   import { catalog } from './catalog.svelte'
-  import { additions, carriedValue, conditionChips, entityChips, firstChips, settingChips, userChips, valueChips } from './chips'
+  import { additions, carriedValue, conditionChips, firstChips, settingChips, valueChips } from './chips'
   import Choice from './Choice.svelte'
+  import Conditions from './Conditions.svelte'
+  import { forPlatform } from './device'
   import type { Draft } from './draft.svelte'
   import FieldName from './FieldName.svelte'
   import { nearestPath } from './findings'
@@ -14,11 +17,11 @@
   import Scope from './Scope.svelte'
   import { isBlank, type Line, sentence, type Slot } from './sentence'
   import { allLines, isPublic, settings, unshown } from './settings'
-  import { append, isMapping, join, type Mapping, type Path, plain, remove, set } from './text'
+  import { append, isMapping, join, type Mapping, pair, type Path, plain, remove, rename, set } from './text'
   import { outlastWait } from './waits'
 
   /** A rule in words. Each underlined word can be changed, and changes its own place in the YAML. */
-  let { draft, first = firstChips }: { draft: Draft; first?: string[] } = $props()
+  let { draft, first = firstChips, omit = [] }: { draft: Draft; first?: string[]; omit?: string[] } = $props() // omit: the keys of settings that are not offered
 
   let opened = $state<{ line: string; slot: string }>() // survives that the sentence is written anew
   let of = $state<HTMLElement>()
@@ -31,8 +34,8 @@
   const empty = $derived((draft.isAttribute ? last.rest : last.lines).length === 0)
   const share = $derived(draft.forecast ? draft.forecast.of / draft.forecast.done : 1)
   const yamlOnly = $derived(unshown(draft.doc))
-  const conditions = $derived(draft.scope ? { ...entityChips, ...conditionChips } : { ...conditionChips, ...userChips })
-  const unset = $derived(settingChips.filter(([, key]) => !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
+  const conditions = $derived(conditionChips(draft.scope))
+  const unset = $derived(settingChips(draft.scope).filter(([, key]) => !omit.includes(key) && !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
   const places = $derived([...last.lines, ...last.rest].map((line) => line.path))
 
   const valid = $derived(draft.checked?.changes !== undefined)
@@ -70,6 +73,29 @@
     const path = Array.isArray(all) ? ['when', 'all', all.length - 1] : ['when']
     draft.text = outlastWait(draft.text, isNotInVisit(condition) ? ['when'] : path)
     choose(path)
+  }
+
+  /** The path of the members of the group that a line opens, if it opens one. */
+  function membersOf({ parts, path }: Line): Path | undefined {
+    const group = parts.find((p): p is Slot => typeof p !== 'string' && p.kind === 'group')
+    return group && [...path, group.key]
+  }
+
+  const sizeOf = (members: Path) => (plain(draft.doc, members) as unknown[]).length
+
+  function addTo(members: Path, condition: unknown) {
+    const path = [...members, sizeOf(members)]
+    draft.edit((t) => outlastWait(append(t, members, condition), path))
+    choose(path)
+  }
+
+  /** Exchanges “and” and “or” before a line: in its whole group, or only between the line and the one before. */
+  function flip(path: Path, whole: boolean) {
+    const [group, from, index] = [path.slice(0, -2), String(path.at(-2)), Number(path.at(-1))]
+    const to = from === 'all' ? 'any' : 'all'
+    draft.edit((t) => (whole ? rename(t, group, from, to) : pair(t, path, to)))
+    opened = { line: id(whole ? [...group, to, index] : [...group, from, index - 1, to, 1]), slot: 'join' }
+    close() // the focus follows the word to its new path
   }
 
   function addSetting(key: string, value: unknown) {
@@ -169,7 +195,7 @@
         class:blank={isBlank(part)}
         data-slot="{id(line.path)} {part.key}"
         aria-expanded={open}
-        onclick={() => toggle(line.path, part.key)}>{part.text}</button
+        onclick={() => toggle(line.path, part.key)}>{zoneInScope(part.text, draft.scope)}</button
       >{#if open}<Choice {draft} slot={part} done={close} />{/if}</span>{' '}
     {/if}
   {/each}
@@ -181,6 +207,7 @@
     ><button class="more" aria-label="Options for: {said(line)}" aria-expanded={open} data-slot="{id(line.path)} more" onclick={() => toggle(line.path, 'more')}>⋯</button>{#if open}
       <Choice {draft} slot={{ kind: 'more', text: '', path: line.path, key: '' }} done={close}>
         {#each optionsOf(line) as [text, act] (text)}<button class="option" onclick={act}>{text}</button>{/each}
+        {#if membersOf(line)}<button class="option" onclick={() => close('new member')}>Add to this group</button>{/if}
         {#if line.order !== undefined}<button class="option" onclick={() => addOr(line)}>Add an OR condition</button>{/if}
         <button class="option" onclick={() => takeAway(line)}>Remove</button>
       </Choice>{/if}</span
@@ -196,6 +223,23 @@
   >
 {/snippet}
 
+{#snippet conditionMenu(take: (condition: unknown) => void)}
+  <span><Choice {draft} slot={{ kind: 'more', text: '', path: [], key: '' }} done={close}>
+    <Conditions scope={draft.scope} add={(condition) => take(forPlatform(condition, catalog.seen))} />
+  </Choice></span>
+{/snippet}
+
+{#snippet conjunction({ path, join: word }: Line)}
+  {@const other = word === 'and' ? 'or' : 'and'}
+  <span class="place"
+    ><button class="slot" title="Change to “{other}”" data-slot="{id(path)} join" onclick={() => (sizeOf(path.slice(0, -1)) > 2 ? toggle(path, 'join') : flip(path, true))}>{word}</button>{#if isOpen(path, 'join')}
+      <Choice {draft} slot={{ kind: 'group', text: '', path, key: '' }} done={close}>
+        <button class="option" onclick={() => flip(path, false)}>“{other}” between these two</button>
+        <button class="option" onclick={() => flip(path, true)}>“{other}” between all of them</button>
+      </Choice>{/if}</span
+  >
+{/snippet}
+
 {#snippet content(line: Line)}
   <div>
     {@render words(line)}
@@ -203,6 +247,7 @@
     {#each ['where', 'some'] as const as filters (filters)}
       {#if isOpen(line.path, `new ${filters}`)}<Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: filters, filters }} done={close} />{/if}
     {/each}
+    {#if isOpen(line.path, 'new member')}{@render conditionMenu((condition) => addTo(membersOf(line)!, condition))}{/if}
     {@render more(line)}
     <Findings {draft} findings={findingsOf(line)} />
   </div>
@@ -216,7 +261,7 @@
   <ul>
     {#each last.lines as line (id(line.path))}
       <li class:within={line.depth > 0} class:step={line.step} style:margin-left="{(line.depth + (line.step ? 1 : 0)) * 30}px">
-        <span class="join">{line.join}{#if line.step}<i>{line.step}</i>{/if}</span>
+        <span class="join">{#if line.join && readable && line.path.at(-2) !== 'none'}{@render conjunction(line)}{:else}{line.join}{/if}{#if line.step}<i>{line.step}</i>{/if}</span>
         {@render content(line)}
         {#if people(line) !== undefined}<span class="people">{share > 1 ? '≈ ' : ''}{number(Math.round(people(line)! * share))}</span>{/if}
       </li>
@@ -230,7 +275,10 @@
           {#each Object.entries(valueChips) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
         {:else}
           {#each empty ? first : [] as text (text)}<button class="chip" onclick={() => add(conditions[text])}>{text}</button>{/each}
-          {@render menu('conditions', 'Add a condition', Object.entries(conditions).map(([text, condition]) => [text, () => add(condition)]))}
+          <span class="place"
+            ><button class="chip" data-slot="conditions menu" aria-expanded={isOpen(['conditions'], 'menu')} onclick={() => toggle(['conditions'], 'menu')}>Add a condition</button
+            >{#if isOpen(['conditions'], 'menu')}{@render conditionMenu(add)}{/if}</span
+          >
         {/if}
       </div>
     </div>
@@ -297,7 +345,7 @@
     position: absolute;
     top: 0;
     bottom: 0;
-    left: 10px;
+    left: -4px;
     width: 2px;
     background: var(--line);
     content: '';
@@ -336,6 +384,10 @@
     font-weight: 620;
     line-height: 24px;
     text-align: left;
+  }
+  .join .slot {
+    font-weight: 400;
+    white-space: nowrap;
   }
   .slot:hover {
     background: var(--sunk);

@@ -3,8 +3,9 @@
   import type { Property } from '../catalog'
   import { number } from '../words'
   import { type Properties, values } from './catalog.svelte'
-  import { addFilter, advisable, comparesText, formatOperand, isEditable, isNumeric, isTypable, needsYaml, operatorsFor, operatorsOf, parseOperand, setBeside, setOperator, subjectOf, suggestions, takesDay, takesDuration, takesList, testsPresence } from './comparison'
+  import { addFilter, advisable, comparesText, formatOperand, forVersions, isEditable, isNumeric, isTypable, needsYaml, operatorsFor, operatorsOf, parseOperand, setBeside, setOperator, subjectOf, suggestions, takesDay, takesDuration, takesList, testsPresence } from './comparison'
   import { dayOf, dayOperand, isDated } from './dates'
+  import { viewedField } from './device'
   import type { Draft } from './draft.svelte'
   import Duration from './Duration.svelte'
   import Picker from './Picker.svelte'
@@ -30,16 +31,18 @@
   let stored = $state.raw<Property>()
   let loading = $state(false)
   const seen = $derived(properties.get(property) ?? stored)
-  const accepted = $derived(operatorsFor(inWhere ? {} : condition))
+  const viewed = $derived(inWhere ? undefined : viewedField(condition))
+  const versioned = $derived(plain(draft.doc, [...path, 'version']) === true)
+  const accepted = $derived(versioned ? forVersions : operatorsFor(inWhere ? {} : condition))
   const dated = $derived(seen !== undefined && accepted.includes('after') && isDated(seen))
   let shown = $state('') // the operator in the form, if there are several
-  const op = $derived(shown in given ? shown : (Object.keys(given)[0] ?? (dated ? 'after' : 'eq')))
+  const op = $derived(shown in given ? shown : (Object.keys(given)[0] ?? (dated ? 'after' : versioned ? 'lt' : 'eq')))
   const operand = $derived(given[op])
   const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && advisable(accepted, dated).includes(o))))
   const otherBound = $derived(op === 'after' ? 'before' : 'after')
   const ci = $derived(plain(draft.doc, [...path, 'ci']))
   // A sum or a distinct count is a number, whatever the type of its property.
-  const kind = $derived(inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
+  const kind = $derived(versioned ? 'version' : inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
   /** Seen values that can be the operand. */
   const choices = $derived(kind === seen?.kind && !dated ? withSpellings(op, suggestions(op, (seen?.values ?? []).map((v) => v.value)), seen) : [])
   let typed = $state('')
@@ -55,12 +58,12 @@
 
   // Recent events do not show traits that were synced earlier, nor sessions and attributes.
   onMount(() => {
-    const subject = inChange ? 'trait' : (subjectOf(condition) ?? '')
+    const subject = inChange ? 'trait' : viewed ? 'context' : (subjectOf(condition) ?? '')
     if (seen || slot.filters || !property || !['trait', 'session', 'context', 'attribute'].includes(subject)) return
     if (!operatorsFor(condition).includes('contains')) return // a session's counts and durations
     const ended = new AbortController()
     loading = true
-    void storedValues(draft.scope, subject, property, ended.signal).then((p) => (stored = p), () => {}).finally(() => (loading = false)) // the form works without
+    void storedValues(draft.scope, subject, viewed?.path ?? property, ended.signal).then((p) => (stored = p), () => {}).finally(() => (loading = false)) // the form works without
     return () => ended.abort()
   })
 
@@ -107,14 +110,14 @@
 {#if fresh}
   <Picker label="Property" action="Add" options={[...properties].map(([name, p]) => [name, values(p)])} choose={begin} />
 {:else}
-  {#if !yamlOnly && !inChange && isNumeric(op) && ((!inWhere && !('per' in condition)) || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
+  {#if !yamlOnly && !inChange && !versioned && isNumeric(op) && ((!inWhere && !('per' in condition)) || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()
       done()
     }}
   >
-    <b>{property}</b>
+    <b>{viewed?.noun ?? property}</b>
     {#if !yamlOnly && isEditable(op, operand)}
       <select aria-label="Comparison" value={testsPresence(op) && operand === false ? opposite + op : op} onchange={(e) => change(e.currentTarget.value)}>
         {#each offered as word (word)}
@@ -130,7 +133,7 @@
       {:else if Array.isArray(operand) && !isTypable(operand)}
         {#each operand as item, i (i)}<button type="button" class="button item" aria-label="Remove “{item}”" onclick={() => put(op, operand.filter((_, at) => at !== i))}>“{item}” ×</button>{/each}
       {:else if !testsPresence(op)}
-        <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind, operand))} autocomplete="off" spellcheck="false" />
+        <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : viewed ? `such as ${viewed.example}` : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind, operand))} autocomplete="off" spellcheck="false" />
         <datalist id="seen">{#each seen?.values ?? [] as { value }, i (i)}<option value={String(value)}></option>{/each}</datalist>
       {/if}
       {#if comparesText(op) && accepted.includes('contains') && (kind === 'text' || kind === 'list' || ci !== undefined)}

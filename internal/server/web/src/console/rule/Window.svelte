@@ -1,4 +1,6 @@
 <script lang="ts">
+  import { localZone, type Zone } from '../timing/zone'
+  import ZonePicker from '../timing/ZonePicker.svelte'
   import Span from './Span.svelte'
   import { isMapping, type Path } from './text'
 
@@ -7,13 +9,15 @@
     value: unknown
     /** Whether the condition accepts a calendar window. */
     calendar: boolean
+    /** Whether each person's own time zone is offered. */
+    personal: boolean
     put: (path: Path, to: unknown) => void
     choose: (path: Path, to: unknown) => void
     done: () => void
   }
 
   /** The time window of a condition or value. A mapping is edited in place, so that it keeps its other keys. */
-  let { path, value, calendar, put, choose, done }: Props = $props()
+  let { path, value, calendar, personal, put, choose, done }: Props = $props()
 
   const words = { session: 'in this session', lifetime: 'at any time' }
   const periods = { day: 'today', week: 'this week', month: 'this month' }
@@ -22,7 +26,7 @@
 
   function choosePeriod(period: string) {
     if ('this' in mapping) choose([...path, 'this'], period)
-    else choose(path, { this: period, tz: Intl.DateTimeFormat().resolvedOptions().timeZone })
+    else choose(path, { this: period, tz: localZone() })
   }
 </script>
 
@@ -32,4 +36,9 @@
 {#each calendar ? Object.entries(periods) : [] as [period, text] (period)}
   <button class="option" aria-pressed={mapping.this === period} onclick={() => choosePeriod(period)}>{text}</button>
 {/each}
+{#if 'this' in mapping}
+  <form>
+    <ZonePicker {personal} bind:value={() => mapping.tz as Zone | undefined, (tz) => put([...path, 'tz'], tz)} />
+  </form>
+{/if}
 <Span label="within" value={duration} put={(to) => put('last' in mapping ? [...path, 'last'] : path, to)} {done} />

@@ -1,38 +1,87 @@
 // What the builder's buttons insert. An empty name is opened for the author to choose.
 
+import { daytime } from '../timing/hours'
+import { localZone, ownZone } from '../timing/zone'
 import { notInVisit } from './cart'
+import { lastViewed } from './device'
+import type { Mapping } from './text'
 
-export const conditionChips: Record<string, unknown> = {
-  'performed an event': { event: '', within: 'session' },
-  'did not perform an event': { event: '', count: 0, within: '30d' },
-  'viewed a page': { page: '' },
-  'viewed a path that begins with': { page: '*', where: { path: { starts_with: '' } } },
-  'the same item several times': { event: '', count: 3, per: '', within: '7d' },
-  'sum of a property': { sum: '', of: '', gte: 100 },
-  'has a trait': { trait: '' },
-  'had a trait change': { changed: '', to: null, within: '7d' },
-  'has an item in a list': { trait: '', some: {} },
-  'has a date coming up': { trait: '', within_next: '7d' },
-  'has an attribute': { attribute: '' },
-  'session property': { session: 'pages', gte: 3 },
-  'is not in a visit': notInVisit,
-  'event sequence': { sequence: [{ event: '' }, { event: '' }] },
-  'event without follow-up': { sequence: [{ event: '' }, { absent: '', for: '15m' }], lasts: '1d' },
-  'audience membership': { audience: '' },
-  'any of these': { any: [{ event: '' }, { event: '' }] },
-  'none of these': { none: [{ event: '', within: 'lifetime' }] },
-  'time of day': { time: { hour: { gte: 9, lt: 17 } } },
+/** An entity does not have its owner's zone. */
+const zoneFor = (scope: string) => (scope ? localZone() : ownZone())
+
+/** Returns the conditions for an audience of an entity, or with '' of users, under the titles of their groups. */
+const conditionGroups = (scope: string): Record<string, Mapping> => ({
+  Events: {
+    ...(scope && { 'number of active users': { distinct: 'context.actor', of: '', within: '7d', gte: 3 } }),
+    'performed an event': { event: '', within: 'session' },
+    'did not perform an event': { event: '', count: 0, within: '30d' },
+    'the same item several times': { event: '', count: 3, per: '', within: '7d' },
+    'sum of a property': { sum: '', of: '', gte: 100 },
+    'event sequence': { sequence: [{ event: '' }, { event: '' }] },
+    'event without follow-up': { sequence: [{ event: '' }, { absent: '', for: '15m' }], lasts: '1d' },
+  },
+  Visits: {
+    'viewed a page': { page: '' },
+    'viewed a path that begins with': { page: '*', where: { path: { starts_with: '' } } },
+    'session property': { session: 'pages', gte: 3 },
+    'is not in a visit': notInVisit,
+  },
+  Time: {
+    'time of day': { time: { hour: { gte: 9, lt: 17 }, tz: zoneFor(scope) } },
+    'has a date coming up': { trait: '', within_next: '7d' },
+  },
+  Profile: {
+    'has a trait': { trait: '' },
+    'had a trait change': { changed: '', to: null, within: '7d' },
+    'has an item in a list': { trait: '', some: {} },
+    'has an attribute': { attribute: '' },
+    'audience membership': { audience: '' },
+    ...(!scope && { 'is a known user': { user: 'known' }, 'is an anonymous visitor': { user: 'anonymous' } }),
+  },
+  ...(!scope && {
+    'Device and place': {
+      'device type': lastViewed('device.type', 'page'),
+      'operating system': lastViewed('os.name', 'page'),
+      'app version': { ...lastViewed('app.version', 'screen'), version: true },
+      country: lastViewed('location.country', 'page'),
+    },
+  }),
+  Groups: {
+    'any of these': { any: [{ event: '' }, { event: '' }] },
+    'none of these': { none: [{ event: '', within: 'lifetime' }] },
+  },
+})
+
+export const conditionChips = (scope: string): Mapping => Object.assign({}, ...Object.values(conditionGroups(scope)))
+
+/** Further words by which a search finds a condition. */
+const synonyms: Record<string, string> = {
+  'performed an event': 'bought purchased ordered clicked',
+  'did not perform an event': 'never inactive lapsed',
+  'sum of a property': 'total spent revenue average',
+  'event sequence': 'funnel steps',
+  'event without follow-up': 'abandoned',
+  'viewed a path that begins with': 'page url',
+  'session property': 'referrer campaign utm source',
+  'time of day': 'hours weekdays weekend night',
+  'audience membership': 'segment list',
+  'is a known user': 'signed logged in',
+  'is an anonymous visitor': 'guest',
+  'device type': 'mobile phone tablet desktop',
+  'operating system': 'os ios android',
+  country: 'location',
 }
 
-/** The conditions that only an entity's audience offers. */
-export const entityChips: Record<string, unknown> = {
-  'number of active users': { distinct: 'context.actor', of: '', within: '7d', gte: 3 },
-}
-
-/** The conditions that an entity's audience does not offer. */
-export const userChips: Record<string, unknown> = {
-  'is a known user': { user: 'known' },
-  'is an anonymous visitor': { user: 'anonymous' },
+/** Returns the groups with those conditions in which each word of a search begins a word. */
+export function findConditions(scope: string, search: string) {
+  const wordsOf = (text: string) => text.toLowerCase().split(/[\s-]+/)
+  const matches = (text: string) =>
+    wordsOf(search).every((typed) => wordsOf(text).some((word) => word.startsWith(typed)))
+  const groups = Object.entries(conditionGroups(scope)).map(([title, all]) => ({
+    title,
+    conditions: Object.entries(all).filter(([text]) => matches(`${title} ${text} ${synonyms[text] ?? ''}`)),
+  }))
+  return groups.filter(({ conditions }) => conditions.length > 0)
 }
 
 /** The conditions that an empty rule offers without opening the menu. */
@@ -56,7 +105,9 @@ export function carriedValue(name: string, kind: string): unknown {
   return addressName.test(words) ? { ...(valueChips[kind] as object), trusted_only: true } : valueChips[kind]
 }
 
-export const settingChips: [text: string, key: string, value: unknown][] = [
+export const settingChips = (scope: string): [text: string, key: string, value: unknown][] => [
+  ['start and end dates', 'schedule', { tz: localZone() }],
+  ['entry hours', 'enter_during', { ...daytime(), tz: zoneFor(scope) }],
   ['delay entry', 'hold_for', '10s'],
   ['delay exit', 'linger', '30s'],
   ['frequency cap', 'max_entries', { count: 1, per: 'day' }],

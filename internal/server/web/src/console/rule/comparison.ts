@@ -46,6 +46,9 @@ export function advisable(accepted: string[], dated: boolean): string[] {
   return accepted.filter((op) => op !== 'exists' || !accepted.includes('blank'))
 }
 
+/** The operators that `version: true` applies to. */
+export const forVersions = forNumbers
+
 /** Returns the key that names what a condition compares, such as `trait` or `sum`. */
 export const subjectOf = (condition: Mapping): string | undefined => subjects.find((key) => key in condition)
 
@@ -90,7 +93,7 @@ export const isTypable = (items: unknown[]): boolean =>
 
 /** Reports whether a comparison has a key that the controls cannot show and that changes how its operands are read. */
 export function needsYaml(comparison: unknown): boolean {
-  return isMapping(comparison) && ['some', 'version', 'yearly', 'tz'].some((key) => key in comparison)
+  return isMapping(comparison) && ['some', 'yearly', 'tz'].some((key) => key in comparison)
 }
 
 /** Returns the operands that some seen values suggest: the values, the members of lists, or the sections of paths. */
@@ -110,11 +113,12 @@ export function suggestions(op: string, seen: unknown[]): unknown[] {
 export const formatOperand = (operand: unknown): string => [operand ?? ''].flat().join(', ')
 
 /**
- * Reads typed text as the operand of op. kind is the property's type in recent events, if known.
+ * Reads typed text as the operand of op. kind is the property's type in recent events, if known, or `version`.
  * Text values of the previous operand stay text, even if they look like numbers.
  */
 export function parseOperand(text: string, op: string, kind?: string, previous?: unknown): unknown {
-  const parse = (item: string) => parseValue(item, op, [previous].flat().includes(item.trim()) ? 'text' : kind)
+  const parse = (item: string) =>
+    parseValue(item, op, kind !== 'version' && [previous].flat().includes(item.trim()) ? 'text' : kind)
   if (!takesList(op)) return parse(text)
   return text
     .split(',')
@@ -127,7 +131,7 @@ const decimal = /^-?(0|[1-9]\d{0,14})?(\.\d+)?$/
 
 function parseValue(typed: string, op: string, kind?: string): unknown {
   const text = typed.trim()
-  if (textual.includes(op) || (kind === 'text' && !isNumeric(op))) return text
+  if (textual.includes(op) || kind === 'version' || (kind === 'text' && !isNumeric(op))) return text
   if (/\d/.test(text) && decimal.test(text)) return Number(text)
   return text === 'true' || text === 'false' ? text === 'true' : text
 }

@@ -13,9 +13,13 @@ function change(text: string, path: Path, from: unknown, to: unknown): string {
   return dropped.reduce((changed, key) => remove(changed, [...path, key]), added)
 }
 
+/** Gives a path a new value, and changes only the places below it that differ. */
+export const patchAt = (text: string, path: Path, to: unknown): string =>
+  change(text, path, plain(read(text), path), to)
+
 /** Changes only those places of a text at which the edited one says something else. */
 export function patch(text: string, edited: string): string {
   const wanted = plain(read(edited), [])
-  const patched = change(text, [], plain(read(text), []), wanted)
+  const patched = patchAt(text, [], wanted)
   return same(plain(read(patched), []), wanted) ? patched : edited
 }

@@ -1,13 +1,16 @@
 import { type Document, stringify } from 'yaml'
+import { hoursText } from '../timing/hours'
+import { type Zone, zoneText } from '../timing/zone'
 import { cartEventsOf, isCartContents, isNotInVisit } from './cart'
 import type { Filters } from './comparison'
 import { dayOf } from './dates'
+import { viewedField, views } from './device'
 import { factorsOf } from './product'
 import { isMapping, type Path, plain } from './text'
 
 /** A rule as a sentence, whose words know where in the YAML they stand. */
 
-export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'user' | 'period' | 'number' | 'field' | 'more'
+export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'user' | 'period' | 'number' | 'field' | 'hours' | 'dates' | 'view' | 'more'
 
 /** A word that can be changed. Path is that of the mapping it stands in. */
 export interface Slot {
@@ -75,6 +78,7 @@ class Writer {
     const subject = keyIn(c, subjects)
     const group = groups.find((g) => Array.isArray(c[g]))
     const cart = cartEventsOf(c)
+    const viewed = viewedField(c)
     if (isNotInVisit(c)) {
       line(['are not in a visit'])
       this.#inner(c)
@@ -87,6 +91,11 @@ class Writer {
       members.forEach((_, i) => this.condition([...path, group, i], top ? depth : depth + 1, i === 0 ? (top ? join : '') : group === 'all' ? 'and' : 'or'))
     } else if (call && hasOnly(c, call, 'count', ...eventKeys, ...groupingKeys(c))) {
       line(did(c, call, path), ['count', ...eventKeys, 'per', ...groupingKeys(c).slice(1)])
+    } else if (viewed && !('per' in c)) {
+      const comparison = slot('value', compared(without(c, 'last', 'of', ...eventKeys)), path, '')
+      line([`have ${viewed.noun} that`, comparison, 'on their last', slot('view', views[viewed.view]!, path, 'of'), ...filters(c, 'where', path), ...period(c, path)], eventKeys)
+    } else if (isMapping(c.time) && hasOnly(c, 'time')) {
+      line(['are now within the hours', slot('hours', hoursText(c.time), path, 'time')])
     } else if (aggregate && isPlainAggregate(without(c, ...groupingKeys(c)), aggregate)) {
       const comparison = slot('value', compared(without(c, aggregate, 'of', ...eventKeys, ...groupingKeys(c))), path, '')
       line([aggregate === 'avg' ? 'have an' : 'have a', ...aggregated(c, aggregate, path), 'that', comparison, ...grouped(c, path), ...period(c, path)], [...aggregateKeys(aggregate), ...(aggregate === 'first' || aggregate === 'last' ? [] : ['per']), ...groupingKeys(c).slice(1)])
@@ -197,7 +206,7 @@ function grouped(c: Plain, path: Path): Line['parts'] {
 
 function aggregated(c: Plain, key: string, path: Path): Line['parts'] {
   const factors = factorsOf(c[key])
-  const property = factors ? [slot('property', factors[0], path, key), 'times', slot('factor', factors[1], path, 'factor')] : [slot('property', String(c[key] || '…'), path, key)]
+  const property = factors ? [slot('property', factors[0], path, key), 'times', slot('factor', factors[1], path, 'factor')] : [slot('property', key === 'distinct' && c[key] === 'context.actor' ? 'users' : String(c[key] || '…'), path, key)]
   return [slot('aggregate', aggregates[key]!, path, 'aggregate'), ...property, 'in', slot('names', names(c.of), path, 'of'), ...filters(c, 'where', path)]
 }
 
@@ -256,7 +265,7 @@ export function window(within: unknown): string {
 }
 
 function zone(tz: unknown): string {
-  if (isMapping(tz)) return ` in the zone of trait ${String(tz.trait)} (else ${String(tz.else ?? 'UTC')})`
+  if (isMapping(tz)) return ` (${zoneText(tz as Zone)})`
   return tz ? ` in ${String(tz)}` : ''
 }
 
@@ -287,7 +296,7 @@ export function compared(v: unknown): string {
     if (!yearly) return op.startsWith('within_') || op === 'more_than_ago' ? text + zone(tz) : text
     return op.startsWith('within_') ? text.replace(/^is/, 'has an anniversary') + zone(tz) : text
   })
-  return (words.join(' and ') || '…') + (version ? ' as a version' : '') + (ci === undefined ? '' : ci ? ', ignoring case' : ', in only this spelling')
+  return (words.join(' and ') || '…') + (version && words.length ? ' as a version' : '') + (ci === undefined ? '' : ci ? ', ignoring case' : ', in only this spelling')
 }
 
 export function presence(op: string, is: unknown): string {

@@ -2,6 +2,8 @@
 
 import type { Document } from 'yaml'
 import { capitalized, nouns } from '../nouns'
+import { datesText } from '../timing/dates'
+import { hoursText } from '../timing/hours'
 import { asYaml, goalWords, hasOnly, type Line, sentence, slot, span, valueWords, without } from './sentence'
 import { isMapping, type Mapping, type Path, plain, remove, same, set } from './text'
 
@@ -18,9 +20,26 @@ const durations: [key: string, before: string, after: string][] = [
 
 const mappings: Record<string, (c: Mapping, path: Path) => Words | undefined> = {
   value: valueWords,
+  schedule: scheduleWords,
+  enter_during: entryHoursWords,
   max_entries: capWords,
   holdout: holdoutWords,
   goal: goalWords,
+}
+
+function scheduleWords(c: Mapping): Words {
+  const announced = c.announce ? 'and is announced to all who qualify' : ''
+  return {
+    parts: ['The audience has members only', slot('dates', datesText(c) || '…', [], 'schedule'), announced],
+    may: [],
+  }
+}
+
+function entryHoursWords(c: Mapping): Words {
+  return {
+    parts: ['Users enter only', slot('hours', hoursText(c), [], 'enter_during'), 'and wait at other times'],
+    may: [],
+  }
 }
 
 function capWords(c: Mapping, path: Path): Words | undefined {

@@ -159,6 +159,20 @@ export function join(text: string, path: Path, word: string, other: unknown): st
   return checked(text, before + group + text.slice(to + comment.length), wanted)
 }
 
+/** Puts the list item at a path and the one before it in a group of their own. */
+export function pair(text: string, path: Path, word: string): string {
+  const doc = read(text)
+  if (doc.errors.length) return text
+  const first = [...path.slice(0, -1), Number(path.at(-1)) - 1]
+  return anew(text, {
+    meaning: (all) => put(put(all, path, undefined), first, { [word]: [plain(doc, first), plain(doc, path)] }),
+    tree(d) {
+      d.setIn(first, d.createNode({ [word]: [at(d, first), at(d, path)] }))
+      d.deleteIn(path)
+    },
+  })
+}
+
 /** The text if it says what is wanted; else the same document written anew. */
 function checked(before: string, after: string, wanted: Change): string {
   return says(after, wanted.meaning(read(before).toJS())) ? after : anew(before, wanted)

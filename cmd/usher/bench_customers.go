@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (pages and subscribers only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			" (schedule, pages and subscribers only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
 			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
@@ -56,7 +56,8 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	}
 	if !f.Changed("rows") {
 		s.Rows = slices.DeleteFunc(all, func(row string) bool {
-			return row == bench.RowPages || row == bench.RowSubscribers || (row == bench.RowRolling && !nodesGiven)
+			onlyIfNamed := row == bench.RowSchedule || row == bench.RowPages || row == bench.RowSubscribers
+			return onlyIfNamed || (row == bench.RowRolling && !nodesGiven)
 		})
 	}
 	if s.Replicas > 1 {
@@ -127,6 +128,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	if slices.Contains(r.Settings.Rows, bench.RowExits) {
 		audiences = "six audiences"
 	}
+	if slices.Contains(r.Settings.Rows, bench.RowSchedule) {
+		audiences += " and those of a sale"
+	}
 	if slices.Contains(r.Settings.Rows, bench.RowPages) {
 		audiences += " and seven for pages"
 	}
@@ -165,9 +169,19 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 		}
 	}
 	term.print("")
+	printCustomerNotes(term, r)
+}
+
+// printCustomerNotes prints the figures that only some rows have.
+func printCustomerNotes(term *terminal, r *bench.CustomerReport) {
 	for i := range r.Rows {
 		if row := &r.Rows[i]; row.Deadlines.Samples > 0 {
 			term.print("%s: the visitors' deadlines have a p99 of %.1f ms.", row.Title, row.Deadlines.P99)
+		}
+		if row := &r.Rows[i]; row.Lookups.Samples > 0 {
+			term.print("  Other users' deadlines: p99 %.1f ms, longest %.1f ms.", row.Reminders.P99, row.Reminders.Max)
+			term.print("  Consistent look-ups: p50 %.1f ms, p99 %.1f ms, longest %.1f ms.", row.Lookups.P50, row.Lookups.P99, row.Lookups.Max)
+			term.print("  Added memory: %.0f MB.", float64(row.AddedMemoryBytes)/1e6)
 		}
 		if row := &r.Rows[i]; row.Pages.Samples > 0 {
 			cpu := 1000 * (row.CPUSeconds - r.Rows[i+1].CPUSeconds) / float64(row.Pages.Samples)

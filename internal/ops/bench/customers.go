@@ -27,11 +27,15 @@ const (
 	RowVisits    = "visits"    // visits of stored customers at full speed, with 100 more audiences
 
 	RowSubscribers = "subscribers" // subscribers load the members; every customer enters seven more audiences
+	RowSchedule    = "schedule"    // a sale starts and ends for every customer
 )
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
-	return []string{RowExits, RowReturning, RowPages, RowSubscribers, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
+	return []string{
+		RowSchedule, RowExits, RowReturning, RowPages, RowSubscribers,
+		RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits,
+	}
 }
 
 // CustomerSettings describe a run of [RunCustomers]. The caller validates them.
@@ -91,7 +95,13 @@ type Row struct {
 	Pages Percentiles `json:"pages,omitzero"`
 	// Deadlines is how late the exits by time of the visitors on the site arrive.
 	Deadlines Percentiles `json:"deadlines,omitzero"`
-	Processes []Usage     `json:"processes"`
+	// Reminders is the same for users who are neither on the site nor part of the operation.
+	Reminders Percentiles `json:"reminders,omitzero"`
+	// Lookups is the time of a customer's consistent look-up, including any retries.
+	Lookups Percentiles `json:"lookups,omitzero"`
+	// AddedMemoryBytes is MemoryBytes less the memory at the row's start.
+	AddedMemoryBytes int64   `json:"addedMemoryBytes"`
+	Processes        []Usage `json:"processes"`
 	// CommandMemoryBytes is the peak resident memory of the operator's command.
 	CommandMemoryBytes int64 `json:"commandMemoryBytes,omitempty"`
 	// Preview is the part of an edit's Seconds and CPUSeconds before its revision was stored.
@@ -187,12 +197,14 @@ func (in *installation) measure(row *Row, run func(*Row) error) error {
 	in.commandCPU = 0
 	row.Processes = make([]Usage, len(in.processes))
 	in.sampleMemory(row)
+	memoryBefore := row.MemoryBytes
 	stop := retry.Every(sampleInterval, func(time.Time) { in.sampleMemory(row) })
 	err := run(row)
 	stop()
 	if err != nil {
 		return err
 	}
+	row.AddedMemoryBytes = row.MemoryBytes - memoryBefore
 	row.CPUSeconds = in.commandCPU.Seconds()
 	for i, p := range in.processes {
 		cpu, _ := p.usage()

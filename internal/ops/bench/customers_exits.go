@@ -23,8 +23,9 @@ const (
 	account, offer = "account", "offer"
 
 	accountConditions = `{trait: plan, exists: true}, {not: {trait: closed, eq: true}}, {not: {trait: ends, more_than_ago: 1s}}`
-	exitAudiences     = `
-- {audience: account, when: {all: [` + accountConditions + `]}}
+	accountAudience   = `
+- {audience: account, when: {all: [` + accountConditions + `]}}`
+	offerAudience = `
 - {audience: offer, when: {event: Offer Viewed, within: 1s}}`
 	editedAccount = `{audience: account, when: {all: [` + accountConditions + `, {not: {trait: overdue, eq: true}}]}}`
 
@@ -131,8 +132,19 @@ func (in *installation) exits(cause func() error) func(*Row) error {
 
 // withOffers shows visitors the offer while work runs, and measures how long after its end each exit arrives.
 func (in *installation) withOffers(lateness *Percentiles, work func() error) error {
+	shown := 0
+	show := func(now time.Time) error {
+		shown++
+		p := probe{key: "offer-" + visitorID(shown%offerVisitors), event: "Offer Viewed"}
+		return in.traffic.publish(p, strconv.FormatInt(now.UnixNano(), 10))
+	}
+	return in.withDeadlines(offer, show, lateness, work)
+}
+
+// withDeadlines is withOffers for any audience that users leave by time. enter makes one user a member.
+func (in *installation) withDeadlines(audience string, enter func(time.Time) error, lateness *Percentiles, work func() error) error {
 	var o offers
-	sub, err := in.operator.Subscribe(transitionsOf(offer), func(m *nats.Msg) {
+	sub, err := in.operator.Subscribe(transitionsOf(audience), func(m *nats.Msg) {
 		if err := o.receive(m.Data); err != nil {
 			in.cancel(err)
 		}
@@ -144,12 +156,9 @@ func (in *installation) withOffers(lateness *Percentiles, work func() error) err
 	if err := in.operator.Flush(); err != nil {
 		return err
 	}
-	shown := 0
 	stop := retry.Every(time.Second/offerRate, func(now time.Time) {
-		shown++
-		p := probe{key: "offer-" + visitorID(shown%offerVisitors), event: "Offer Viewed"}
-		if err := in.traffic.publish(p, strconv.FormatInt(now.UnixNano(), 10)); err != nil {
-			in.cancel(fmt.Errorf("publish an event: %w", err))
+		if err := enter(now); err != nil {
+			in.cancel(fmt.Errorf("publish a message: %w", err))
 		}
 	})
 	err = work()
@@ -163,7 +172,7 @@ func (in *installation) withOffers(lateness *Percentiles, work func() error) err
 	})
 }
 
-// offers follows the transitions of the audience offer.
+// offers follows the transitions of such an audience.
 type offers struct {
 	mu      sync.Mutex
 	entered int

@@ -27,6 +27,8 @@ type installation struct {
 	traffic  traffic
 	members  map[membership.AudienceKey]int // expected
 
+	saleStart, saleEnd time.Time // of [RowSchedule]
+
 	compacted   atomic.Bool   // a node has logged compactedMessage
 	commandCPU  time.Duration // of the current row's commands
 	commandPID  atomic.Int64  // of the running command, or 0
@@ -63,7 +65,13 @@ func (in *installation) open() error {
 	in.members = map[membership.AudienceKey]int{promotion: visitors}
 	audiences := shopAudiences
 	if in.measuresExits() {
-		audiences += exitAudiences
+		audiences += accountAudience
+	}
+	if in.measuresExits() || in.measuresSchedule() {
+		audiences += offerAudience
+	}
+	if in.measuresSchedule() {
+		audiences += in.planSale()
 	}
 	if in.measuresPages() {
 		audiences += pageAudiences

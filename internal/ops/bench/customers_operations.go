@@ -54,7 +54,7 @@ func (in *installation) operations() []operation {
 		{name: "load", title: "Loading the customers", run: in.load},
 		{name: "restart", title: "Restart", run: in.restart},
 	}
-	return slices.Concat(always, in.exitOperations(), []operation{
+	return slices.Concat(always, in.scheduleOperations(), in.exitOperations(), []operation{
 		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
 		{name: "returning-10", title: "Returning customers, 10/s", option: RowReturning, run: in.arrivals(slowArrivals, customers)},
 		{name: "returning-100", title: "Returning customers, 100/s", option: RowReturning, run: in.saved(in.arrivals(fastArrivals, customers))},
@@ -166,6 +166,9 @@ func (in *installation) load(row *Row) error {
 
 func (in *installation) publishCustomers() error {
 	return in.publishTraits(in.Customers, func(i int) (usher.UserKey, []byte) {
+		if in.measuresSchedule() { // real ids are not stored in the order in which equal deadlines fire
+			i = scattered(i, in.Customers)
+		}
 		return usher.UserKey(workload.CustomerID(i)), in.customerTraits(i)
 	})
 }

@@ -104,8 +104,11 @@ const stride = 2_654_435_761
 
 // nthCustomer returns the ID of the n-th customer to return.
 func nthCustomer(n, customers int) string {
-	return workload.CustomerID(int(int64(n) * stride % int64(customers)))
+	return workload.CustomerID(scattered(n, customers))
 }
+
+// scattered returns the number of that customer.
+func scattered(n, customers int) int { return int(int64(n) * stride % int64(customers)) }
 
 // nextCustomer returns the first event of a customer who has not returned yet, if there is one. Its transition
 // needs a stored trait. Customer 0 never returns, and can be erased.

@@ -128,7 +128,7 @@ func (sw *sweeper) onScanned(in SnapshotsScanned) {
 				s.keys.Push(string(h.Key))
 			}
 		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
-			sw.m.timers.idleAtLatest(h.Key, h.Next)
+			sw.m.timers.idleAtLatest(h.Key, h.Next, uint64(s.probed))
 		}
 		delete(s.unseen, h.Key)
 	}

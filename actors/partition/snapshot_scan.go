@@ -15,6 +15,7 @@ type scanner struct {
 	takeoverScan int                             // its ID; 0 once it has finished
 	erased       map[membership.UserKey]struct{} // keys erased while it runs
 	loaded       keyindex.Map                    // keys loaded while it runs
+	scanned      uint64                          // snapshots that it has reported, which arrive in their stored order
 
 	saved savedKeys
 }
@@ -35,6 +36,7 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 	for i := range in.Heads {
 		h := &in.Heads[i]
 		sc.saved.add(h.Key)
+		sc.scanned++
 		_, erased := sc.erased[h.Key]
 		e := sc.m.cache.entries[h.Key]
 		switch {
@@ -44,11 +46,11 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		case h.Unusable && !sc.m.without(RuleRebuild):
 			sc.m.cache.entry(h.Key) // the rebuild finds its deadline
 		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:
-			sc.m.timers.idleIfUnknown(h.Key, h.Next) // a reminder must not wait for the user's turn
+			sc.m.timers.idleIfUnknown(h.Key, h.Next, sc.scanned) // a reminder must not wait for the user's turn
 			sc.m.upgrader.enqueue(h.Key)
 		case !h.Unusable:
 			sc.reportMembers(h)
-			sc.m.timers.idleIfUnknown(h.Key, h.Next)
+			sc.m.timers.idleIfUnknown(h.Key, h.Next, sc.scanned)
 		}
 	}
 	if in.Done {

@@ -21,7 +21,7 @@ type timerIndex struct {
 // minutes. So the queue sets them aside, and a reminder of 10:00:30 need not wait for them (rule 42c).
 type deadlines struct {
 	active keyindex.Timers[*entry]
-	idle   keyindex.Queue
+	idle   idleDeadlines
 
 	takenAt int64 // the last deadline that due took from idle
 	taken   int   // how many keys in a row had it
@@ -41,8 +41,8 @@ func (x *timerIndex) activeOf(e *entry) *keyindex.Timers[*entry] {
 }
 
 // idleOf returns the queue that holds the deadline of a key without an entry, if it has one.
-func (x *timerIndex) idleOf(key membership.UserKey) *keyindex.Queue {
-	if _, ok := x.visitors.idle.Get(string(key)); ok {
+func (x *timerIndex) idleOf(key membership.UserKey) *idleDeadlines {
+	if x.visitors.idle.get(key) != membership.Never {
 		return &x.visitors.idle
 	}
 	return &x.others.idle
@@ -51,7 +51,7 @@ func (x *timerIndex) idleOf(key membership.UserKey) *keyindex.Queue {
 // attach moves the deadline of a key to its new entry.
 func (x *timerIndex) attach(e *entry) {
 	idle := x.idleOf(e.key)
-	if at, ok := idle.Delete(string(e.key)); ok {
+	if at, ok := idle.remove(e.key); ok {
 		e.promoted = idle == &x.visitors.idle
 		x.set(e, at)
 	}
@@ -62,10 +62,10 @@ func (x *timerIndex) attach(e *entry) {
 func (x *timerIndex) detach(e *entry) {
 	at := x.activeOf(e).Remove(&e.timer)
 	if e.promoted && at < e.used+keptIdleMax {
-		x.visitors.idle.Set(string(e.key), at)
+		x.visitors.idle.set(e.key, at, e.storedRevision)
 		return
 	}
-	x.idleAtLatest(e.key, at)
+	x.idleAtLatest(e.key, at, e.storedRevision)
 }
 
 // promote puts an entry's deadlines among the visitors'.
@@ -88,25 +88,25 @@ func (x *timerIndex) postpone(e *entry, to int64) {
 	}
 }
 
-// idleAtLatest is atLatest for a key without an entry.
-func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64) {
+// idleAtLatest is atLatest for a key without an entry. See [idleDeadlines.set] for stored.
+func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64, stored uint64) {
 	if at == membership.Never {
 		return
 	}
 	idle := x.idleOf(key)
-	if known, ok := idle.Get(string(key)); !ok || at < known {
-		idle.Set(string(key), at)
+	if at < idle.get(key) {
+		idle.set(key, at, stored)
 	}
 }
 
 // idleIfUnknown gives a key without an entry a deadline unless it has one.
-func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
+func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64, stored uint64) {
 	if at == membership.Never {
 		return
 	}
 	idle := x.idleOf(key)
-	if _, ok := idle.Get(string(key)); !ok {
-		idle.Set(string(key), at)
+	if idle.get(key) == membership.Never {
+		idle.set(key, at, stored)
 	}
 }
 
@@ -120,60 +120,45 @@ func (x *timerIndex) takeIfDue(key membership.UserKey, e *entry, now int64) bool
 		return due
 	}
 	idle := x.idleOf(key)
-	if at, ok := idle.Get(string(key)); !ok || at > now {
+	if idle.get(key) > now {
 		return false
 	}
-	idle.Delete(string(key))
+	idle.remove(key)
 	return true
 }
 
 // idleUntil returns the keys without an entry whose deadline is at or before an instant, and reports whether
 // there are no more than most.
 func (x *timerIndex) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
-	visitors, allVisitors := x.visitors.idleUntil(until, most)
-	others, allOthers := x.others.idleUntil(until, most-len(visitors))
+	visitors, allVisitors := x.visitors.idle.until(until, most)
+	others, allOthers := x.others.idle.until(until, most-len(visitors))
 	return append(visitors, others...), allVisitors && allOthers
 }
 
-func (d *deadlines) len() int { return d.active.Len() + d.idle.Len() }
-
-func (d *deadlines) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
-	var instants []int64
-	for d.idle.MinValue() <= until && len(keys) < most {
-		key := d.idle.MinKey()
-		at, _ := d.idle.Delete(key)
-		keys = append(keys, membership.UserKey(key))
-		instants = append(instants, at)
-	}
-	all = d.idle.MinValue() > until
-	for i, key := range keys {
-		d.idle.Set(string(key), instants[i])
-	}
-	return keys, all
-}
+func (d *deadlines) len() int { return d.active.Len() + d.idle.len() }
 
 // earliest returns the next deadline of any key, membership.Never if there is none.
 func (d *deadlines) earliest() int64 {
 	_, active := d.active.First(membership.Never)
-	return min(active, d.idle.MinValue())
+	return min(active, d.idle.first())
 }
 
 // crowdMin is the number of equal deadlines in a row after which the remaining ones count as a crowd.
 const crowdMin = 64
 
-// due takes the first key, by deadline and then by name, whose deadline is at or before now. It leaves out the keys
+// due takes the key with the earliest deadline, if that is at or before now. It leaves out the keys
 // of a crowd that have no entry. The key has no deadline until it is set again.
 func (d *deadlines) due(now int64) (membership.UserKey, bool) {
 	e, active := d.active.First(membership.Never)
-	idle := d.idle.NextValue()
+	idle := d.idle.next()
 	if min(active, idle) > now {
 		return "", false
 	}
 	if idle <= active {
-		if key := d.idle.NextKey(); idle < active || key < string(e.key) {
-			d.idle.Delete(key)
+		if key := d.idle.nextKey(); idle < active || key < e.key {
+			d.idle.remove(key)
 			d.noteTaken(idle)
-			return membership.UserKey(key), true
+			return key, true
 		}
 	}
 	d.active.Set(e, &e.timer, membership.Never)
@@ -187,16 +172,16 @@ func (d *deadlines) noteTaken(at int64) {
 	}
 	d.taken++
 	if d.taken == crowdMin {
-		d.idle.SetAside(at)
+		d.idle.setAside(at)
 	}
 }
 
 // dueInCrowd takes the first of the keys that due leaves out.
 func (d *deadlines) dueInCrowd(now int64) (membership.UserKey, bool) {
-	if first := d.idle.MinValue(); first > now || first == d.idle.NextValue() {
+	if first := d.idle.first(); first > now || first == d.idle.next() {
 		return "", false
 	}
-	key := d.idle.MinKey()
-	d.idle.Delete(key)
-	return membership.UserKey(key), true
+	key := d.idle.firstKey()
+	d.idle.remove(key)
+	return key, true
 }

@@ -119,3 +119,26 @@ func TestLaterDeadlinePassesACrowd(t *testing.T) {
 		t.Errorf("got %q, want zoe and the next user of the crowd loaded", got)
 	}
 }
+
+func TestCrowdIsLoadedInTheOrderOfItsSnapshots(t *testing.T) {
+	t.Parallel()
+	const users = 4000
+	d := newDeferring(t, "undone=8192")
+	var heads []partition.SnapshotHead
+	stored := make(map[string]int) // by the effect that loads the user
+	for i := range users {
+		key := fmt.Sprintf("old-%04d", users-i)
+		stored["ReadSnapshot{Key:"+key+"}"] = i
+		heads = append(heads, partition.SnapshotHead{Key: membership.UserKey(key), Next: 2000, Evaluation: rules.EvaluationVersion})
+	}
+	d.machine.Step(partition.SnapshotsScanned{Scan: 1, Done: true, Heads: heads})
+	var loaded []int
+	for _, effect := range d.do("tick seq=1 at=2000 for=2000") {
+		if i, loads := stored[effect]; loads {
+			loaded = append(loaded, i)
+		}
+	}
+	if len(loaded) == 0 || slices.Max(loaded) > users/2 {
+		t.Errorf("got the snapshots %v, want some of the oldest", loaded)
+	}
+}

@@ -42,6 +42,7 @@
 //	edit_dormant.go                     how a backfill skips unrelated messages
 //	edit_upgrade.go       upgrader      a new evaluation version
 //	timer.go              timers        deadlines, ticks and ingestion time
+//	timer_index.go        timerIndex    whose deadline fires next
 //	checkpoint.go         checkpointer  checkpoint rounds
 //	checkpoint_pace.go                  when a round starts, and how fast it saves
 //	snapshot.go                         the stored format of a user

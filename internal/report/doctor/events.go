@@ -35,6 +35,7 @@ type sample struct {
 	traffic *traffic
 	delays  *delays
 	orders  *orders
+	echoes  echoes
 	// sightings checks the definitions that aggregate, and reading finds the values that any of them misreads.
 	sightings, reading *rules.Sightings
 }
@@ -176,6 +177,7 @@ func (s *sample) Add(m *partition.Message) {
 	s.traffic.add(string(ev.Key), m.Time)
 	s.delays.add(ev, name, at)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
+	s.echoes.add(ev, m.Payload, at)
 	s.sightings.Event(ev, at.UnixMilli())
 	s.reading.Event(ev, at.UnixMilli())
 }

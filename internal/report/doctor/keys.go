@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -157,21 +156,21 @@ func unlockedTraits(paths []string, keys []bus.WriteKey) []finding {
 		return nil
 	}
 	slices.Sort(open)
-	run := strings.Join(commands[:min(len(commands), namedMax)], " and ")
-	if len(commands) > namedMax {
-		run += fmt.Sprintf(", and likewise for the remaining %d", len(commands)-namedMax)
-	}
 	return []finding{{Finding: bus.Finding{
 		Severity: bus.Note, Check: checkKeys,
 		Found: "a sync supplies these traits and a rule reads them, but a page may set them where the sync has not: " +
 			strings.Join(slices.Compact(open), ", "),
-		Remedy: "if they grant access or rewards, run " + run + "; the values that guests send themselves then stop counting",
+		Remedy: "if they grant access or rewards, run " + listCommands(commands) + "; the values that guests send themselves then stop counting",
 	}}}
 }
 
 // lockCommand repeats the key's locks, because the flag replaces the whole list.
 func lockCommand(key *bus.WriteKey, paths []string) string {
 	flag := "--server-only-traits " + shell.Quote(strings.Join(slices.Concat(key.ServerOnlyTraits, paths), ","))
+	return updateCommand(key, flag)
+}
+
+func updateCommand(key *bus.WriteKey, flag string) string {
 	if strings.HasPrefix(key.Name, "-") {
 		return "usher keys update " + flag + " -- " + shell.Quote(key.Name)
 	}

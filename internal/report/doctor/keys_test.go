@@ -63,3 +63,19 @@ func TestSyncedTraitsThatPagesMaySet(t *testing.T) {
 	testutil.Must(t, err)
 	wantFindings(t, notes())
 }
+
+func TestKeysThatLetEchoesIn(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, "{audience: seen, when: {event: Seen, within: 1d}}")
+	keys := s.Conn().WriteKeys()
+	for _, key := range []*bus.WriteKey{{Name: "site", Public: true}, {Name: "new", DropEchoes: true}, {Name: "segment"}} {
+		_, err := keys.Create(t.Context(), key)
+		testutil.Must(t, err)
+	}
+	s.send(1, "ann", `"userId":"ann","event":"Seen","context":{"library":{"name":"usher"}}`)
+	wantFindings(t, s.warnings())
+	s.send(2, "ann", `"userId":"ann","event":"Audience Exited","context":{"usher":{"cause":"deadline"}}`)
+	wantFindings(t, s.warnings(), "warning keys*(2, *run `usher keys update segment --drop-echoes`")
+	testutil.Must(t, keys.Revoke(t.Context(), "segment"))
+	wantFindings(t, s.warnings())
+}

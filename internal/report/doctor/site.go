@@ -235,6 +235,7 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 		history.AddEditLosses(ctx, conn, definitions, misread)
 		r.findings = append(r.findings, latest.findings(misread)...)
 		r.findings = append(r.findings, r.keyFindings(ctx, conn, s.control.Kinds(), installation.Partitions, latest)...)
+		r.findings = append(r.findings, latest.echoes.findings(ctx, conn)...)
 	}
 	return r, nil
 }

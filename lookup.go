@@ -16,7 +16,6 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/backlog"
-	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -247,7 +246,7 @@ func (c *Client) request(ctx context.Context, subj, label string, request lookup
 func (c *Client) roundTrip(ctx context.Context, subj string, body []byte) (*nats.Msg, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		m, err := natslink.Request(attempt, c.nc, subj, body)
+		m, err := requestUnlessDenied(attempt, c.nc, subj, body)
 		cancel()
 		if err != nil || m.Header.Get(headerErrorCode) == codeUnavailable {
 			c.doubts.lookupFailed.Store(true)

@@ -22,8 +22,9 @@ func WithConsistentLookups() Option {
 // event and any identity merge that it began. If the event is stored and only the lookup fails, the error wraps
 // [ErrNoProfile].
 //
-// The credentials must permit both requests, which those of a producer or a subscriber do not. With these roles,
-// publish on one client, and call [Client.Profile] on another that has [WithConsistentLookups].
+// The credentials must permit both requests, as those of a cluster's user backend do. For a producer or a
+// subscriber, the error names the denied subject, and wraps nats.ErrPermissionViolation. With these roles, publish
+// on one client, and call [Client.Profile] on another that has [WithConsistentLookups].
 func (c *Client) PublishAndProfile(ctx context.Context, e Event) (*Profile, error) {
 	key, data, err := c.encode(e)
 	if err != nil {

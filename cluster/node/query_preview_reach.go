@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
 // setChannel tells a preview which addresses a channel can use, and its hours. The name may be empty.
@@ -22,8 +23,9 @@ func (s *services) setChannel(ctx context.Context, preview *recorded.Preview, ch
 	}
 	preview.Hours = policy.Hours
 	preview.Reachable = func(user *session.Session, now int64) bool {
-		_, usable := policy.Usable(user.UserTraits(now).Trusted(policy.Address.Trait))
-		return usable
+		value := user.UserTraits(now).Trusted(policy.Address.Trait)
+		_, usable := policy.Usable(value)
+		return usable && !address.IsBlank(value)
 	}
 	return nil
 }

@@ -80,8 +80,8 @@ func (f *facts) skipped(d *destination.Delivery) verdict {
 	case d.Exit != nil && d.Exit.Cause == usher.CauseEvent && d.Exit.Event != "":
 		v.code, v.text = Cancelled, say("{} at {}, before the message could be sent", d.Exit.Event, d.Exit.At)
 		return v
-	case d.Exit != nil && f.scheduleAt(d.Exit.At.UnixMilli()) != nil:
-		cause = say("the campaign had ended")
+	case d.Exit != nil && d.Exit.Cause == usher.CauseRuleChanged && f.scheduleAt(d.Exit.At.UnixMilli()) != nil:
+		cause = say("a schedule had ended the membership")
 	}
 	v.text = say("Not sent at {}: {}", d.SettledAt, cause)
 	if d.Deferred {

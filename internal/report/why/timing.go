@@ -2,6 +2,7 @@ package why
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -94,12 +95,12 @@ func (f *facts) tooLateForSchedule(x *membership.Explanation) (verdict, bool) {
 	return verdict{code: TooLate, text: say("The campaign ends at {}, before the message would be due", at)}, true
 }
 
-// scheduleAt returns the audience whose schedule starts or ends at an instant, or nil. It looks at the rule and at the
-// audiences that it follows.
+// scheduleAt returns the audience whose schedule starts or ends at an instant, or nil. It prefers the rule, but
+// looks at all, because a start or an end also acts through references.
 func (f *facts) scheduleAt(at int64) *audience.Definition {
-	for of := f; of != nil; of = of.original {
-		if start, end := of.rule.Schedule.Bounds(); at == start || at == end {
-			return of.rule
+	for _, key := range slices.Insert(slices.Sorted(maps.Keys(f.all)), 0, f.rule.Audience) {
+		if start, end := f.all[key].Schedule.Bounds(); at == start || at == end {
+			return f.all[key]
 		}
 	}
 	return nil
@@ -111,7 +112,7 @@ func (f *facts) silentStart(at int64) (verdict, bool) {
 	if d == nil {
 		return verdict{}, false
 	}
-	text := say("Qualified before the start of {} at {}, which sends no message without announce", d.Audience, withZone(at, d.Schedule.Zone))
+	text := say("Qualified before a schedule's start or end at {}, which sends no message without announce", withZone(at, d.Schedule.Zone))
 	return verdict{code: BeforeLaunch, text: text}, true
 }
 

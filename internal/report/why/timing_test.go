@@ -37,7 +37,7 @@ func TestDatesAndHoursAreNamedWithTheirZone(t *testing.T) {
 		{long + hours + holdout, "03:00 Checkout", "04:00", "held_out: Still waiting, but will be held out for comparison at 08:00, and gets no message."},
 		{long + announce, "03:00 Checkout", "04:00", "waiting: Waiting for the campaign's start: the message is due at 11:00 (12:00 in Europe/Paris)."},
 		{short + announce, "03:00 Checkout", "04:00", "condition: Still waiting, but the rule will not be met when the wait ends at 11:00."},
-		{long + dates + "}", "03:00 Checkout", "04:00", "before_launch: Qualified before the start of a at 11:00 (12:00 in Europe/Paris), which sends no message without announce."},
+		{long + dates + "}", "03:00 Checkout", "04:00", "before_launch: Qualified before a schedule's start or end at 11:00 (12:00 in Europe/Paris), which sends no message without announce."},
 		{long + dates + "}, hold_for: 2h", "16:00 Checkout", "16:30", "too_late: The campaign ends at 17:00 (18:00 in Europe/Paris), before the message would be due."},
 		{long + dates + "}", "18:00 Checkout", "19:00", "inactive: The campaign ended at 17:00 (18:00 in Europe/Paris), so nobody enters."},
 	} {

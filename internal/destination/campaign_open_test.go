@@ -204,7 +204,8 @@ func TestOldestGuestsAreClosedBeyondTheLimit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const limit, guests = 100, 1000
 		r := newCampaignRig(t, limit)
-		r.toggle("ann")
+		r.toggle("ann", "anon-oldest")
+		pass(time.Millisecond) // concurrent checks end in any order, and an entry that follows the last trim stays
 		r.toggleMany("anon", guests)
 		pass(time.Minute)
 		r.open.log.sync(t.Context())
@@ -218,7 +219,7 @@ func TestOldestGuestsAreClosedBeyondTheLimit(t *testing.T) {
 		if kept := int(r.open.size.Load()); kept > limit || kept != len(open) {
 			t.Errorf("got %d entries in memory and %d stored as open, want the same and at most %d", kept, len(open), limit)
 		}
-		if !slices.Contains(open, "ann") || !slices.Contains(open, fmt.Sprint("anon", guests-1)) || slices.Contains(open, "anon0") {
+		if !slices.Contains(open, "ann") || !slices.Contains(open, fmt.Sprint("anon", guests-1)) || slices.Contains(open, "anon-oldest") {
 			t.Errorf("open entries: got %s, want ann and the youngest guests", strings.Join(open, " "))
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -14,10 +13,14 @@ func TestMaxAgeBeginsAgainInTheMorning(t *testing.T) {
 	const daytime, weekdays = "{hour: {gte: 9, lt: 21}}", "{hour: {gte: 9, lt: 21}, weekday: [mon, tue, wed, thu, fri]}"
 	const layout, hour, day = "02 15:04", time.Hour, 24 * time.Hour
 	paris, err := audience.Zone("Europe/Paris")
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	at := func(text string) time.Time { // the 1st is a Monday, and the clocks change on the 28th
 		parsed, err := time.ParseInLocation("2006-01-"+layout, "2027-03-"+text, paris)
-		testutil.Must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		return parsed
 	}
 	for name, c := range map[string]struct {
@@ -46,7 +49,9 @@ func TestMaxAgeBeginsAgainInTheMorning(t *testing.T) {
 		var p Policy
 		if c.hours != "" {
 			p.Hours, err = audience.ParseHours("send_during", []byte(c.hours))
-			testutil.Must(t, err)
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
 		var last Deferral
 		if c.morning != "" {

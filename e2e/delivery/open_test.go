@@ -43,7 +43,7 @@ func (s *site) awaitDelivery(key, want string) {
 
 func (s *site) funnel(audience usher.AudienceKey) funnel.Stages {
 	s.Helper()
-	report, err := funnel.Read(s.Context(), s.node.Conn(), s.service, audience)
+	report, err := funnel.Read(s.Context(), s.control.Conn(), s.service, audience)
 	testutil.Must(s, err)
 	return report.Overall
 }

@@ -48,6 +48,18 @@ func newCheckedPath(path string) checkedPath {
 	return checkedPath{"properties", path}
 }
 
+// gatewayRemedy says how a gateway can supply the path, or is empty if it cannot.
+func (p checkedPath) gatewayRemedy() string {
+	switch p.top + "." + p.rest {
+	case "context.device.type", "context.browser.name", "context.browser.version", "context.os.name", "context.os.version":
+		return "send it, or let the gateway derive it for later events: `usher keys update NAME --parse-user-agent`"
+	case "context.location.country":
+		return "send it, or name your proxy's header with the gateway's --country-header (on a node, --gateway-country-header)"
+	default:
+		return ""
+	}
+}
+
 // in returns the value at the path in a message.
 func (p checkedPath) in(body map[string]any) value {
 	if p.top != "" {
@@ -172,6 +184,11 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 		return d, true
 	}
 	d.Message = fmt.Sprintf("no recorded %s has %s%s", of, v.what, v.of.Path)
+	for _, path := range v.paths {
+		if d.Remedy = path.gatewayRemedy(); d.Remedy != "" {
+			return d, true
+		}
+	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(v.of.Path, "context."), "traits."), ".")
 	if !slices.Contains(names, name) {
 		d.Nearest = audience.NearestWord(name, names)

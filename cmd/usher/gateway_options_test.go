@@ -127,3 +127,25 @@ func TestRecordingAsTheSDKSentIt(t *testing.T) {
 		t.Errorf("replay: got %s under %q, %v", line.Payload, line.Key, err)
 	}
 }
+
+func TestKeyThatLearnsZonesNamesRepeatableTriggers(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t, "--partitions", "1")
+	mustRun(t, "apply", "--nats", i.url, write(t, "a.yaml", `
+- {audience: birthday, when: {trait: born, yearly: true, within_last: 1d, tz: {trait: timezone}}}
+- {destination: greet, audience: birthday, to: workers, mode: trigger}`))
+	for _, c := range []struct {
+		command string
+		warns   bool
+	}{
+		{"keys create site --public", true},
+		{"keys update site --rate 5", false},
+		{"keys create hook", false},
+		{"keys update hook --copy-timezone", true},
+	} {
+		_, stderr := mustRun(t, append(strings.Fields(c.command), "--nats", i.url)...)
+		if got := strings.Contains(stderr, "greet"); got != c.warns {
+			t.Errorf("%s: got %q, want a warning: %t", c.command, stderr, c.warns)
+		}
+	}
+}

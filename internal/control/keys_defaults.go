@@ -109,5 +109,16 @@ func (s *Service) keyWarnings(ctx context.Context, before, key *bus.WriteKey) (w
 	if marksIdentify(before) && !marksIdentify(key) && len(key.Background) > 0 {
 		warnings = append(warnings, "the background calls do not include identify, so each identify call opens a session: add identify to the list")
 	}
+	if before.CopyTimezone || !key.CopyTimezone {
+		return warnings
+	}
+	triggers, err := s.RepeatableTriggers(ctx)
+	if err != nil {
+		return append(warnings, "could not check which triggers a new time zone can repeat: "+err.Error())
+	}
+	for _, t := range triggers {
+		warnings = append(warnings, fmt.Sprintf(
+			"a new time zone can repeat a day, so the trigger %s can send twice: give the audience %s max_entries", t.Destination, t.Audience))
+	}
 	return warnings
 }

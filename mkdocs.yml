@@ -99,6 +99,7 @@ nav:
   - Messages:
       - docs/send.md
       - docs/campaigns.md
+      - docs/sale.md
       - docs/consent.md
   - Operate:
       - docs/scale.md

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -67,6 +68,8 @@ type listEntry struct {
 	Measured bool `json:"measured,omitempty"`
 	// Scope names its entity. It is empty for an audience of users.
 	Scope string `json:"scope,omitempty"`
+	// Schedule has its dates. The list is not sent again when they pass.
+	Schedule *schedule.Status `json:"schedule,omitempty"`
 }
 
 // foundMax bounds the results of a search.
@@ -95,7 +98,7 @@ func (mon *monitor) find(r *http.Request) (any, error) {
 		return nil, err
 	}
 	text := strings.ToLower(r.URL.Query().Get("find"))
-	definitions = slices.DeleteFunc(slices.Clone(definitions), func(d audience.Versioned) bool {
+	matching := slices.DeleteFunc(slices.Clone(definitions), func(d audience.Versioned) bool {
 		return !strings.Contains(strings.ToLower(d.Name), text) && !strings.Contains(string(d.Audience), text)
 	})
 	moved, _ := mon.node.Trend().Recent(time.Now(), now)
@@ -110,7 +113,7 @@ func (mon *monitor) find(r *http.Request) (any, error) {
 	case "name":
 		first = func(a, b audience.Versioned) int { return cmp.Compare(nameOf(a), nameOf(b)) }
 	}
-	out := searchResponse{audienceList{len(definitions), list(definitions, first, foundMax)}, make(map[membership.AudienceKey]size)}
+	out := searchResponse{audienceList{len(matching), list(matching, definitions, first, foundMax)}, make(map[membership.AudienceKey]size)}
 	for i := range out.Listed {
 		out.Sizes[out.Listed[i].Key] = sizeOf(out.Listed[i].Key, now.Audiences, moved)
 	}
@@ -203,7 +206,7 @@ func (mon *monitor) broadcastList(ctx context.Context, revision uint64, c counts
 		mon.log.Warn("the console cannot read the audiences", "revision", revision, "err", err)
 		return
 	}
-	all := list(definitions, bySize(c), listedMax)
+	all := list(definitions, definitions, bySize(c), listedMax)
 	mon.revision, mon.listed = revision, make(map[membership.AudienceKey]bool, len(all))
 	for i := range all {
 		mon.listed[all[i].Key] = true
@@ -216,16 +219,22 @@ func bySize(c counts) func(a, b audience.Versioned) int {
 	return func(a, b audience.Versioned) int { return cmp.Compare(c[b.Audience].Members, c[a.Audience].Members) }
 }
 
-// list converts definitions to entries. If there are more than most, it keeps the first in the given order.
-func list(definitions []audience.Versioned, first func(a, b audience.Versioned) int, most int) []listEntry {
+// list converts some of the stored definitions to entries. If there are more than most, it keeps the first in the
+// given order.
+func list(definitions, stored []audience.Versioned, first func(a, b audience.Versioned) int, most int) []listEntry {
 	if len(definitions) > most {
 		definitions = slices.SortedStableFunc(slices.Values(definitions), first)[:most]
 	}
+	byKey := make(schedule.Definitions, len(stored))
+	for _, d := range stored {
+		byKey[d.Audience] = d.Definition
+	}
+	now := time.Now().UnixMilli()
 	all := make([]listEntry, len(definitions))
 	for i, d := range definitions {
 		all[i] = listEntry{
 			d.Audience, nameOf(d), cmp.Or(d.Description, summarizeRule(d.Definition)), admin.StatusWord(d.Status), d.Version,
-			eventsOf(d.Definition), d.Measured(), d.Scope,
+			eventsOf(d.Definition), d.Measured(), d.Scope, schedule.Of(d.Definition, byKey, now),
 		}
 	}
 	return all

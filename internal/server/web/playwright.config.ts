@@ -7,7 +7,7 @@ const args = ['--no-sandbox', '--disable-background-networking', '--no-proxy-ser
 // the limits are only reached when it does not.
 export default defineConfig({
   testDir: 'tests',
-  testMatch: process.env.PICTURES ? ['pictures.ts', 'tutorial.spec.ts'] : process.env.NEXTJS ? 'nextjs.ts' : '*.spec.ts',
+  testMatch: process.env.PICTURES ? ['pictures.ts', 'tutorial.spec.ts', 'sale.spec.ts'] : process.env.NEXTJS ? 'nextjs.ts' : '*.spec.ts',
   timeout: 180_000,
   expect: { timeout: 60_000 },
   workers: 1,

@@ -1,11 +1,7 @@
 import { expect, test } from '@playwright/test'
 import { spawnSync } from 'node:child_process'
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { json } from 'node:stream/consumers'
 import { interrupts, schedule } from '../src/console/campaign/schedule'
 import { audienceText, Site, templates } from '../src/console/campaign/templates'
 import type { Channel } from '../src/console/destinations/channel'
@@ -17,6 +13,7 @@ import { setWithWaits } from '../src/console/rule/waits'
 import { inspector } from './accessible'
 import { Clock } from './clock'
 import { Node, publish } from './node'
+import { startReceiver } from './receiver'
 import * as build from './steps/builder'
 import { button, field } from './steps/operate'
 
@@ -53,26 +50,6 @@ const customers = [
   ...['earlier', 'leaves', 'empties', 'hesitates', 'stops', 'backs-out', 'looks', 'glances', 'joins'],
   ...['buys', 'refunds', 'signs-in', 'two-devices'],
 ]
-
-async function startReceiver() {
-  const received = new Map<string, unknown>() // by content, because a restart may repeat a request
-  const server = createServer(async (request, response) => {
-    const body = await json(request)
-    received.set(JSON.stringify(body), body)
-    response.end()
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const expected: object[] = []
-  return {
-    host: `127.0.0.1:${(server.address() as AddressInfo).port}`,
-    /** Waits until it has exactly these messages and those of earlier calls. */
-    async receives(...messages: object[]) {
-      expected.push(...messages)
-      await expect.poll(() => new Set(received.values())).toEqual(new Set(expected))
-    },
-    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
-  }
-}
 
 const message = (campaign: keyof typeof schedules, id: string, fields = {}) => ({
   to: `${id}@example.com`,
@@ -292,7 +269,9 @@ for (const [kind, call] of Object.entries({
     await expect(cards.filter({ hasNotText: 'Found no event' })).toHaveText([/^Lapsed reader/, /^Your own rule/])
     await inspect(`templates-news-${kind}`)
     await cards.first().click()
-    await expect(page.getByTestId('schedule')).toContainText('7 days after the end of a visit')
+    await expect(page.getByTestId('schedule')).toContainText(
+      `7 days after the last ${kind === 'pages' ? 'page view' : 'story_viewed'}`,
+    )
     await expect(page.getByTestId('sends')).toContainText('nothing')
     await inspect(`template-reader-${kind}`)
     await expect(page.locator('p.warning, p.failure')).toHaveText(kind === 'pages' ? [/every page view counts/] : [])
@@ -307,9 +286,15 @@ for (const [kind, call] of Object.entries({
     const tests = [
       { ...reader('0s', '1d'), expect: [] },
       {
+        name: 'a mail service’s event does not restart the wait',
+        ...reader(),
+        timeline: [...reader('0s', '1d', '2d').timeline, { at: '6d', track: 'Email Delivered' }],
+        expect: [{ at: '9d', entered: true }],
+      },
+      {
         ...reader('0s', '1d', '2d', '8d'),
         expect: [
-          { at: '15d30m', entered: true },
+          { at: '15d', entered: true },
           { at: '22d', exited: true },
         ],
       },
@@ -340,7 +325,7 @@ test('templates survive long numeric IDs, missing properties and empty text', ()
     ['Welcome', [['Signed Up']], entry('35m', {})],
     ['Review request', [['Order Completed', { order_id: id }]], entry('14d', { order: id }, `order:${id}`)],
     ['Win-back', [['Order Completed', { total: '' }]], entry('60d', {})],
-    ['Lapsed reader', [article, article, article], entry('7d30m', {})],
+    ['Lapsed reader', [article, article, article], entry('7d', {})],
   ]
   const entity =
     '{entity: order, id: order_id, events: ["Order *", Product Reviewed], owned: true, created_by: Order Completed}'

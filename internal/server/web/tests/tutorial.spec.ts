@@ -75,7 +75,7 @@ test('docs/tutorial.md, from a site to a lift report', async ({ page, context })
   await page.getByRole('link', { name: 'Open cart' }).first().click()
   await expect(page.getByRole('region', { name: 'Members' })).toBeVisible()
   await expect(page.getByRole('region', { name: 'Rule' })).toContainText('Product Added')
-  await expect(page.getByRole('region', { name: 'Funnel' })).toContainText('Entered')
+  await expect(page.getByRole('region', { name: 'Show it on your site' })).toBeVisible()
   await expect(page.locator('[aria-busy=true]')).toHaveCount(0)
   await draw(page, 'audience')
 

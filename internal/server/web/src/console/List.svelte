@@ -3,7 +3,7 @@
   import { MediaQuery } from 'svelte/reactivity'
   import { keepAsking } from './ask'
   import { followFunnels } from './campaign/funnels.svelte'
-  import { campaignKeys, listDestinations, messagesByAudience, stateOf } from './campaign/state'
+  import { campaignKeys, listDestinations, messagesByAudience, stateOf, stateOfDates } from './campaign/state'
   import StateTag from './campaign/StateTag.svelte'
   import Curve from './Curve.svelte'
   import { live, type Row } from './live.svelte'
@@ -175,7 +175,8 @@
           <th scope="row" class:campaign={campaigns.has(row.key)}>
             <a href={audience(row.key)} title={row.name} tabindex={dense && i !== stop ? -1 : undefined}>{row.name}</a>
             {#if campaigns.has(row.key)}<StateTag of={stateOf(campaigns.get(row.key)!)} />
-            {:else if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>{/if}
+            {:else if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>
+            {:else if stateOfDates(row.key)}<StateTag of={stateOfDates(row.key)!} />{/if}
             {#if row.is.scope}<span class="tag" title="Its members are entities, not users">per {row.is.scope}</span>{/if}
             {#if !dense}<p class="one-line quiet" title={row.about}>{row.about}</p>{/if}
           </th>

@@ -1,3 +1,5 @@
+import type { Schemas } from './api'
+
 export interface Stored {
   yaml: string
   version: number
@@ -5,6 +7,7 @@ export interface Stored {
   at?: string
   rule?: { depth: number; join?: string; text: string }[]
   terms?: string[]
+  schedule?: Schemas['ScheduleStatus']
 }
 
 /** What somebody has begun and not applied, by the audience's key, empty for a new one: it is there when he comes back. */

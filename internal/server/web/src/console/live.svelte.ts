@@ -118,6 +118,7 @@ export interface Listed {
   events?: string[]
   measured?: boolean // it has a holdout or a goal
   scope?: string // its entity, unless it is an audience of users
+  schedule?: Schemas['ScheduleStatus']
 }
 
 const feedMax = 60

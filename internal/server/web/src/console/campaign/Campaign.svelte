@@ -10,6 +10,7 @@
   import { editor, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, when } from '../words'
+  import Banner from './Banner.svelte'
   import Days from './Days.svelte'
   import Destinations from './Destinations.svelte'
   import Followed from './Followed.svelte'
@@ -17,12 +18,13 @@
   import { Funnels } from './funnels.svelte'
   import Meaning from './Meaning.svelte'
   import { messageDrafts } from './messages.svelte'
+  import MissedStart from './MissedStart.svelte'
   import { definitionOf, Original } from './original.svelte'
   import Pause from './Pause.svelte'
   import Result from './Result.svelte'
   import Rule from './Rule.svelte'
   import Sends from './Sends.svelte'
-  import { listDestinations, messagesByAudience, stateOf } from './state'
+  import { hasEnded, listDestinations, messagesByAudience, nextDate, stateOf, stateOfDates } from './state'
   import StateTag from './StateTag.svelte'
   import Warnings from './Warnings.svelte'
 
@@ -30,8 +32,9 @@
   let { key }: { key: string } = $props()
 
   const stored = new Latest<Stored>()
-  const original = new Original(() => definitionOf(stored.value?.yaml ?? ''))
-  const funnels = new Funnels(() => key)
+  const definition = $derived(definitionOf(stored.value?.yaml ?? ''))
+  const original = new Original(() => definition)
+  const funnels: Funnels = new Funnels(() => (hasFunnel || row?.is.measured ? key : ''))
   const destinations = new Polled(2000, listDestinations)
   let trouble = $state('')
   let withHistory = $state(false)
@@ -46,9 +49,14 @@
   const shadow = $derived(row?.status === 'shadow')
   const tried = $derived(live.row(`${key}-next`)?.status === 'shadow')
   const error = $derived(connected && (stored.error || trouble))
+  const dated = $derived(stateOfDates(key))
+  /** Pages can read it, and it sends no message. */
+  const banner = $derived(sends === false && definition.public !== false && noun === 'user' && !shadow)
+  const hasFunnel = $derived(!banner || !!destinations.value?.some((d) => (d.audience ?? key) === key))
+  const completeRevision = $derived(live.figures?.completeRevision)
 
   $effect(() => {
-    void version
+    void [version, dated, completeRevision] // the last two tell whether an announcement has missed its start
     if (connected) untrack(() => void stored.read(() => ask<Stored>('console/definition', { key })))
   })
 </script>
@@ -62,7 +70,8 @@
               {row.status}
             </span>{/if}
         </h1>
-        {#if messages}<StateTag of={stateOf(messages)} />{/if}
+        {#if messages}<StateTag of={stateOf(messages)} />{:else if dated}<StateTag of={dated} />{/if}
+        {#if nextDate(key)}<span class="quiet">{nextDate(key)}</span>{/if}
       </div>
       {#if stored.value}
         {@const { version, at, by } = stored.value}
@@ -82,12 +91,14 @@
           <button aria-pressed={yaml} onclick={() => route.set('yaml', '')}>YAML</button>
         </div>
         {#if messages && who.editor}<Pause {messages} refresh={() => destinations.refresh()} />{/if}
+        {#if banner && who.editor && !hasEnded(key)}<a class="button" href="#/launch/{key}?announce">Announce</a>{/if}
         <a class="button main" href={editor(key)} aria-keyshortcuts="e">Edit</a>
       </div>
     {/if}
   </div>
   {#if error}<p class="warning trouble" role="alert">{error}</p>{/if}
   {#if messages}<Meaning {messages} />{/if}
+  {#if stored.value?.schedule?.missedStart}<MissedStart {key} stored={stored.value} />{/if}
   {#if drafts.has(key) || messageDrafts.get(key)?.edited.length}
     <p class="notice">You have a draft that is not applied. <a href={editor(key)}>Continue editing</a></p>
   {/if}
@@ -108,10 +119,11 @@
   {/if}
 </div>
 
-{#if stored.value}
+{#if stored.value && (destinations.value || destinations.error)}
   <div class="columns" hidden={yaml}>
     <div>
-      {#if !shadow}<div class="manage"><Funnel {funnels} {noun} /></div>{/if}
+      {#if banner}<Members {key} bind:trouble />{/if}
+      {#if !shadow && hasFunnel}<div class="manage"><Funnel {funnels} {noun} /></div>{/if}
       {#if !messages || shadow || withHistory}
         <History {key} />
       {:else}
@@ -119,6 +131,7 @@
       {/if}
     </div>
     <div>
+      {#if banner}<div class="manage"><Banner {key} /></div>{/if}
       {#each messages ?? [] as status (status.name)}
         <div class="manage"><Sends {status} yaml={stored.value.yaml} several={messages!.length > 1} /></div>
       {/each}
@@ -135,7 +148,7 @@
           <Destinations {key} entities={noun !== 'user'} all={destinations} />
         </div>
       {/if}
-      <Members {key} bind:trouble />
+      {#if !banner}<Members {key} bind:trouble />{/if}
     </div>
   </div>
 {/if}

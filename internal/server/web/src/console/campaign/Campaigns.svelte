@@ -8,7 +8,7 @@
   import { audience } from '../route.svelte'
   import { number, when } from '../words'
   import { followListed, totalsOf } from './funnels.svelte'
-  import { listDestinations, messagesByAudience, stateOf } from './state'
+  import { hasEnded, listDestinations, messagesByAudience, nextDate, stateOf } from './state'
   import StateTag from './StateTag.svelte'
 
   const figures = ['Messages', 'Converted'] as const
@@ -19,14 +19,16 @@
   let filter = $state('')
 
   const campaigns = $derived(messagesByAudience(destinations.value))
-  const shown = $derived(
-    [...campaigns.keys()].filter(matches).sort((a, b) => live.nameOf(a).localeCompare(live.nameOf(b))),
-  )
+  const shown = $derived([...campaigns.keys()].filter(matches).sort(endedLast))
   const triggered = $derived(new Set(destinations.value?.filter((d) => d.mode === 'trigger').map((d) => d.audience)))
   const withoutChannel = $derived((live.rows ?? []).filter(({ key }) => triggered.has(key) && !campaigns.has(key)))
   const funnels = followListed(() => shown, 2000)
 
   const channelsOf = (messages: Status[]): string => [...new Set(messages.map((m) => m.channel))].join(', ')
+
+  function endedLast(a: string, b: string): number {
+    return Number(hasEnded(a)) - Number(hasEnded(b)) || live.nameOf(a).localeCompare(live.nameOf(b))
+  }
 
   function matches(key: string): boolean {
     const messages = campaigns.get(key)!
@@ -55,7 +57,7 @@
             <a href={audience(key)}>{live.nameOf(key)}</a>
             <div class="actions quiet">
               <StateTag of={stateOf(messages)} />
-              {channelsOf(messages)}
+              {[channelsOf(messages), nextDate(key)].filter(Boolean).join(' · ')}
               {#each messages as { name, pending, deadLetters } (name)}
                 {#if pending}<a class="tag" href={destination(name)}>{number(pending)} pending</a>{/if}
                 {#if deadLetters}<a class="tag bad" href={destination(name)}>{number(deadLetters)} failed</a>{/if}

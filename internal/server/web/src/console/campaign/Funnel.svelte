@@ -25,6 +25,7 @@
   const rows = $derived.by((): Row[] => {
     if (!report || !stages) return []
     const skips = Object.entries(stages.skipped).sort((a, b) => b[1] - a[1])
+    const { quietHours = 0 } = stages
     const unless0 = (row: Row) => (row.n ? [row] : [])
     const heldOut = report.lift?.holdoutPercent ? [{ label: 'Held out', n: report.heldOut }] : []
     if (!report.destinations.length)
@@ -40,7 +41,8 @@
         why: 'The outcome is no longer kept, or was lost in a crash',
       }),
       { label: 'Failed', n: stages.failed, tone: 'bad' },
-      ...unless0({ label: 'Pending', n: stages.pending }),
+      ...unless0({ label: 'Pending', n: stages.pending - quietHours }),
+      ...unless0({ label: 'Quiet hours', n: quietHours, why: 'Pending until the channel’s hours begin' }),
       {
         label: 'Delivered',
         n: stages.delivered,

@@ -1,6 +1,5 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte'
-  import type { Schemas } from '../api'
   import { type Channel, suggestedFields } from '../destinations/channel'
   import { fieldsOf, type Row } from '../destinations/form'
   import type { Status } from '../destinations/words'
@@ -20,19 +19,28 @@
   import { inWords } from '../rule/findings'
   import HistoryNote from '../rule/HistoryNote.svelte'
   import { placeholders } from '../rule/recipes'
-  import { isBlank, sentence } from '../rule/sentence'
+  import { isBlank, sentence, without } from '../rule/sentence'
   import Sentence from '../rule/Sentence.svelte'
   import { type Mapping, plain, remove, same, set } from '../rule/text'
+  import type { Dates } from '../timing/dates'
+  import type { Hours } from '../timing/hours'
+  import { localZone } from '../timing/zone'
+  import Announce from './Announce.svelte'
   import Backtest from './Backtest.svelte'
+  import { announced, datesOf, launchProblem, maxAgeOf, type Mode } from './dates'
   import Fit from './Fit.svelte'
   import Followed from './Followed.svelte'
+  import LaunchDates from './LaunchDates.svelte'
   import Message from './Message.svelte'
-  import { loadAudience, newFollower, Original } from './original.svelte'
+  import { definitionOf, loadAudience, loadStored, newFollower, Original } from './original.svelte'
+  import { type Plan, planLaunch } from './plan'
+  import { shortfalls } from './reach'
   import Reach from './Reach.svelte'
   import { newAttributes } from './recipient.svelte'
-  import { type Cap, interrupts, overlap, people, startingEvents } from './schedule'
+  import { type Cap, interrupts, overlap, people, required, startingEvents } from './schedule'
   import Schedule from './Schedule.svelte'
-  import { audienceText, hasAddress, orderId, ownRule, Site, templates } from './templates'
+  import { hasEnded } from './state'
+  import { audienceText, hasAddress, onlyOnce, orderId, ownRule, Site, templates } from './templates'
   import Templates from './Templates.svelte'
 
   /** Stores a new audience, its entity and a destination on a channel in one apply. `paused` names channels. */
@@ -72,8 +80,13 @@
   let suggested: Row[] = []
   let repeated = $state(0)
   let asking = $state(false)
+  let mode = $state<Mode>('always')
+  let dates = $state.raw<Dates>({})
+  let ownCap: unknown // the cap that an announcement's has replaced
+  let reached = $state<number>()
+  let announcing = $state.raw<Plan>()
   const running = new Latest<{ name: string; definition: Mapping }[]>()
-  const review = new Latest<Schemas['ChangeResult']>()
+  const review = new Latest<Plan>()
   const launching = new Action()
   const navigate = navigateWhileShown()
 
@@ -93,6 +106,9 @@
   const definition = $derived((plain(draft.doc, []) ?? {}) as Mapping)
   const original = new Original(() => definition)
   const complete = $derived(!!original.rule?.when && !sentence(draft.doc).some((l) => l.parts.some(isBlank)))
+  const announces = $derived(mode === 'announce')
+  const datesProblem = $derived(mode === 'always' ? '' : launchProblem(dates, live.now))
+  const datedText = $derived(mode === 'always' ? draft.text : set(draft.text, ['schedule'], dates))
   const carried = $derived(Object.keys(plain(draft.doc, ['carry']) ?? {}))
   const named = $derived(placeholders(draft.text))
   const entity = $derived(template && draft.scope === 'order' && !site.orders ? newOrders() : undefined)
@@ -116,10 +132,13 @@
   /** A template's note says what its own conditions do for lack of history. */
   const asGiven = $derived(!!fitted && conditionCount(definition) === conditionCount(fitted.definition(site, address)))
   /** A new entity's missing history is harmless: its earlier keys have no owner to send to. */
-  const gaps = $derived(entity || asGiven ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))
+  const incomplete = $derived(entity ? [] : (review.value?.incomplete ?? []))
+  const gaps = $derived(announces ? incomplete : incomplete.filter((c) => c.admits && !asGiven))
+  const current = $derived(destinations.filter((d) => !untrack(() => hasEnded(d.audience))))
   const warnings = $derived([
     ...(review.value?.findings ?? []).filter((f) => f.severity === 'warning'),
-    ...destinations
+    ...(review.value?.announcements ?? []).flatMap((a) => shortfalls(a, reached ?? 0)).map((message) => ({ message })),
+    ...current
       .filter((d) => sharesOriginal(d) && d.mode === 'trigger')
       .map((d) => ({ message: `These people already get the message ${d.name}, and would get both` })),
   ])
@@ -148,6 +167,20 @@
   function refit(next: Site) {
     site = next
     draft.text = audienceText({ ...template!.definition(site, address), holdout: definition.holdout })
+    if (announces) draft.text = set(draft.text, ['max_entries'], onlyOnce)
+  }
+
+  /** An announcement admits each person once. Another mode brings the rule's own cap back. */
+  function chooseMode(chosen: Mode) {
+    if (chosen === 'announce') {
+      ownCap = definition.max_entries
+      dates = announced(dates, Date.now())
+      draft.text = set(draft.text, ['max_entries'], onlyOnce)
+    } else if (announces) {
+      dates = without({ ...dates }, 'announce')
+      draft.text = ownCap ? set(draft.text, ['max_entries'], ownCap) : remove(draft.text, ['max_entries'])
+    }
+    mode = chosen
   }
 
   /** A template's condition on the address follows the channel. */
@@ -158,24 +191,30 @@
     if (fitted && at >= 0) draft.edit((text) => set(text, ['when', 'all', at, 'trait'], address))
   }
 
-  async function choose(chosen: string) {
+  async function choose(chosen: string, announce = false) {
     rule = chosen
+    mode = 'always'
+    dates = { tz: localZone() }
     rows = [] // the fields of another rule would start the wrong message
     suggested = []
     catalog.entity = undefined
     draft = new Draft()
     repeated = 0
     review.value = undefined
-    name = template ? (fitted?.name ?? '') : `Campaign for ${live.nameOf(chosen)}`
+    name = template ? (fitted?.name ?? '') : `${announce ? 'Announcement' : 'Campaign'} for ${live.nameOf(chosen)}`
     const next = draft // the user may choose again while this one loads
     try {
-      next.text = audienceText(template ? template.definition(site, address) : await newFollower(chosen))
+      const followed = template ? {} : definitionOf((await loadStored(chosen)).yaml)
+      if (next !== draft) return
+      next.text = audienceText(template ? template.definition(site, address) : newFollower(chosen, followed))
+      if (followed.schedule) dates = without({ ...datesOf(followed) }, 'announce')
+      if (announce || template?.announces || datesOf(followed).announce) chooseMode('announce')
     } catch (error) {
       next.trouble = messageOf(error)
     }
   }
 
-  onMount(() => route.of && void choose(route.of))
+  onMount(() => route.of && void choose(route.of, route.query.has('announce')))
 
   /** Sets one field of the holdout or the goal. An empty value removes the setting. */
   function measure(setting: string, field: string, value: unknown, defaults: object) {
@@ -191,7 +230,7 @@
   })
 
   $effect(() => {
-    const campaigns = destinations
+    const campaigns = current
       .filter((d) => d.channel === channelName && d.audience && !sharesOriginal(d))
       .slice(0, comparedMax)
     const load = async ({ audience = '' }: Status) => ({
@@ -203,50 +242,48 @@
 
   function destinationText(): string {
     if (!key) throw new Error('Give the campaign a name with a Latin letter or a digit.')
-    return withChanges('', {}, { destination: key, audience: key, channel: channelName, map: fieldsOf(rows, true) })
+    const message = { channel: channelName, max_age: maxAgeOf(dates), map: fieldsOf(rows, true) }
+    return withChanges('', {}, { destination: key, audience: key, ...message })
   }
 
-  function documents(): string {
-    if (key && key === original.key) throw new Error(`The audience ${key} already exists. Choose another name.`)
-    const text = set(set(draft.text, ['audience'], key), ['name'], name.trim())
-    return [entity && withChanges('', {}, { ...entity }), text, ...newAttributes(rows), destinationText()]
-      .filter(Boolean)
-      .join('\n---\n')
-  }
-
-  /** Tries the apply, and throws if it would overwrite somebody's work. */
-  async function check(text: string, signal?: AbortSignal) {
-    const plan = await rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
-    for (const { kind, name, change } of plan.items) {
-      const replaces = change === 'changed'
-      if (kind === 'destination' ? change !== 'added' : kind === 'audience' && replaces) {
-        throw new Error(`The ${kind} ${name} already exists. Choose another name.`)
-      }
-      if (replaces) {
-        throw new Error(`The ${kind} ${name} was changed by someone else. Reload the page.`)
-      }
+  /** Returns the audience, with any `hours`, and its entity if that is new. */
+  function definitions(hours?: Hours): string[] {
+    let text = set(set(datedText, ['audience'], key), ['name'], name.trim())
+    if (hours) text = set(text, ['enter_during'], hours)
+    // A banner's many guests must not use up their one entry before they have an address.
+    const conditions = required(definition.when)
+    if (announces && !draft.scope && !conditions.some((c) => same(c, hasAddress(address)))) {
+      text = set(text, ['when'], { all: [...conditions, hasAddress(address)] })
     }
-    return plan
+    return entity ? [withChanges('', {}, { ...entity }), text] : [text]
   }
+
+  function documents(hours?: Hours): string {
+    if (key && key === original.key) throw new Error(`The audience ${key} already exists. Choose another name.`)
+    return [...definitions(hours), ...newAttributes(rows), destinationText()].join('\n---\n')
+  }
+
+  const check = async (signal?: AbortSignal) => planLaunch(key, documents(), documents(channel?.send_during), signal)
 
   $effect(() => {
-    void [name, $state.snapshot(rows)]
+    void [name, datedText, $state.snapshot(rows)]
     launching.error = ''
-    if (complete && channel) return debounced(review, async (signal) => check(documents(), signal))
+    if (complete && channel && !datesProblem) return debounced(review, check)
   })
 
-  async function launch() {
-    const text = documents()
-    const page = audience(key)
-    const { revision } = await check(text)
+  async function store({ text, revision }: Plan, page: string) {
     await rest('POST', 'definitions', { text, revision, wait: true })
     navigate(page)
   }
 
+  const launch = async () => store(await check(), audience(key))
+
   async function launchOrAsk(on: Channel) {
-    if (!repeated && !interrupts(original.rule ?? definition, on, caps)) return launch()
-    await check(documents())
-    asking = true
+    const page = audience(key)
+    const plan = await check()
+    if (plan.announcements?.length) announcing = plan
+    else if (repeated || interrupts(original.rule ?? definition, on, caps)) asking = true
+    else await store(plan, page)
   }
 </script>
 
@@ -270,10 +307,11 @@
     <Followed {original} noun={noun(draft.scope)} />
     {#if draft.text}
       <section class="card" aria-label="Definition">
-        {#key draft}<Sentence {draft} first={['event without follow-up', ...firstChips]} />{/key}
+        {#key draft}<Sentence {draft} first={['event without follow-up', ...firstChips]} omit={['schedule']} />{/key}
       </section>
+      <LaunchDates bind:mode={() => mode, chooseMode} bind:dates fixed={!!template?.announces} />
     {/if}
-    {#if draft.text && channel}<Message {channel} {carried} bind:rows draft={documents} />{/if}
+    {#if draft.text && channel}<Message {channel} {carried} bind:rows draft={() => documents()} />{/if}
   </div>
   {#if draft.text && channel}
     <div class="manage">
@@ -282,10 +320,15 @@
         {#if !complete}
           <p class="quiet">Complete the rule to see when a person gets the message.</p>
         {:else}
-          <Schedule yaml={draft.text} {channel} />
+          <Schedule yaml={datedText} {channel} />
+          {#if !channel.send_during && !original.rule?.enter_during}
+            <p class={announces ? 'warning' : 'quiet'}>
+              It is also sent at night, unless an administrator gives the channel quiet hours.
+            </p>
+          {/if}
           {#if entity}
             <p class="quiet">There is no backtest, because Usher keeps track of each order only from the launch on.</p>
-          {:else}
+          {:else if !announces}
             <Backtest yaml={draft.text} scope={draft.scope} {channel} bind:repeated />
           {/if}
         {/if}
@@ -312,7 +355,7 @@
           {#each catalog.names('event') as event (event)}<option>{event}</option>{/each}
         </datalist>
       </section>
-      {#if complete}<Reach {channel} {draft} />{/if}
+      {#if complete}<Reach {channel} {draft} {announces} bind:reached />{/if}
       {#if entity}
         <div class="card panel">
           <p>
@@ -347,11 +390,16 @@
       {#if original.key && (live.row(original.key)?.status ?? 'active') !== 'active'}
         <p class="warning">Nothing is sent until the audience {live.nameOf(original.key)} is active.</p>
       {/if}
+      {#if hasEnded(original.key)}
+        <p class="warning">The audience {live.nameOf(original.key)} has ended, so nothing is sent.</p>
+      {/if}
       {#if similar.length}
         {@const start = startingEvents(original.rule ?? {}).join(' or ')}
         <p class="warning">Also sent on {channelName} after {start}: {names(similar)}. A person may get both.</p>
       {/if}
-      {#if complete && (launching.error || review.error)}
+      {#if datesProblem}
+        <p class="warning" role="status">{datesProblem}</p>
+      {:else if complete && (launching.error || review.error)}
         <p class="failure" role="alert">{launching.error || review.error}</p>
       {:else if complete}
         {#each warnings as warning, i (i)}<p class="warning">{inWords(warning)}</p>{/each}
@@ -362,7 +410,7 @@
       <div class="actions">
         <button
           class="button main"
-          disabled={launching.busy || !complete}
+          disabled={launching.busy || !complete || !!datesProblem}
           onclick={() => launching.run(() => launchOrAsk(channel))}
         >
           Launch
@@ -372,7 +420,15 @@
     </div>
   {/if}
 </div>
-{#if asking}
+{#if announcing?.announcements}
+  <Announce
+    announcements={announcing.announcements}
+    definitions={definitions()}
+    reached={{ [key]: reached }}
+    submit={launch}
+    close={() => (announcing = undefined)}
+  />
+{:else if asking}
   <Dialog title="Message people repeatedly?" verb="Launch anyway" submit={launch} close={() => (asking = false)}>
     <p>
       This rule can send the message in the middle of a visit, and again soon afterwards.

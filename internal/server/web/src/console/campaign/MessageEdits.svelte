@@ -1,13 +1,16 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import { live } from '../live.svelte'
   import { debounced, Latest } from '../manage/request.svelte'
-  import { rest } from '../rest'
   import type { Draft } from '../rule/draft.svelte'
   import { inWords } from '../rule/findings'
-  import { plain } from '../rule/text'
+  import { plain, remove, same, set } from '../rule/text'
   import { who } from '../who.svelte'
+  import { announcementProblem, datesOf, maxAgeOf } from './dates'
   import Message from './Message.svelte'
   import type { MessageDrafts } from './messages.svelte'
+  import { definitionOf } from './original.svelte'
+  import { adviceFor, dryRun } from './plan'
   import { newAttributes } from './recipient.svelte'
   import Schedule from './Schedule.svelte'
 
@@ -17,6 +20,11 @@
   const review = new Latest<Schemas['ChangeResult'] | undefined>()
   const carried = $derived(draft.doc.errors.length ? [] : Object.keys(plain(draft.doc, ['carry']) ?? {}))
   const edited = $derived(messages.edited.length > 0)
+  const storedDates = $derived(datesOf(definitionOf(draft.stored.yaml)))
+  const dates = $derived(draft.doc.errors.length ? storedDates : datesOf(definitionOf(draft.text)))
+  const datesProblem = $derived(announcementProblem(dates, live.now, storedDates))
+  const hours = $derived(messages.all[0]?.channel.send_during)
+  const advice = $derived(hours && adviceFor(draft.checked, draft.key))
   const hidesFromPages = $derived(
     !draft.doc.errors.length && !!plain(draft.doc, ['holdout']) && plain(draft.doc, ['public']) !== false,
   )
@@ -36,18 +44,22 @@
   async function check(rule: string, signal: AbortSignal) {
     const texts = messages.edits().map((edit) => edit.text)
     if (!texts.length || !who.editor) return undefined
-    const text = withDefinitions(rule, texts)
-    return rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
+    return dryRun(withDefinitions(rule, texts), signal)
   }
 
   $effect(() => {
-    void messages.all.map((m) => [m.stored, $state.snapshot(m.rows)])
+    void messages.all.map((m) => [m.stored, m.neededAge, $state.snapshot(m.rows)])
     const rule = changedRule()
     return debounced(review, (signal) => check(rule, signal))
   })
 
   $effect(() => {
-    messages.problem = edited ? review.error : ''
+    const needed = same(dates, storedDates) ? undefined : maxAgeOf(dates)
+    for (const message of messages.all) message.neededAge = needed
+  })
+
+  $effect(() => {
+    messages.problem = datesProblem || (edited ? review.error : '')
   })
 </script>
 
@@ -57,6 +69,21 @@
       Pages can read this audience, and those who are held out are no members there either. To hold back only a message,
       remove the holdout, and <a href="#/launch/{draft.key}">launch a campaign from this audience</a>.
     </p>
+  {/if}
+  {#if advice === 'copy'}
+    <div class="notice heading">
+      This rule ignores the channel’s hours, so a visit at night can use up a person’s message.
+      <button class="button" onclick={() => draft.edit((text) => set(text, ['enter_during'], hours))}>
+        Use the channel’s hours
+      </button>
+    </div>
+  {:else if advice === 'short' && draft.doc.has('enter_during')}
+    <div class="notice heading">
+      This rule is too short to wait for its hours. The channel keeps messages out of the night without them.
+      <button class="button" onclick={() => draft.edit((text) => remove(text, ['enter_during']))}>
+        Remove the rule’s hours
+      </button>
+    </div>
   {/if}
   {#each messages.all as message (message.stored.name)}
     {@const { theirs, stored, channel } = message}

@@ -69,7 +69,12 @@
       {#if restored}
         <p class="warning">People may have had their message, or cancelled it, since the backup was made.</p>
       {/if}
-      <Waiting pending={paused.reduce((sum, m) => sum + m.pending, 0)} limit={longestWait(messages)} bind:skip />
+      <Waiting
+        {messages}
+        pending={paused.reduce((sum, m) => sum + m.pending, 0)}
+        limit={longestWait(messages)}
+        bind:skip
+      />
     {/if}
     {#each pausedChannels as channel (channel)}
       <p class="warning">Nothing is sent on {channel} until an administrator resumes that channel.</p>

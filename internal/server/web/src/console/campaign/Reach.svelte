@@ -3,26 +3,39 @@
   import Loading from '../Loading.svelte'
   import { debounced, Latest } from '../manage/request.svelte'
   import { noun } from '../nouns'
-  import { type Draft, type Forecast, parts } from '../rule/draft.svelte'
+  import type { Draft, Forecast } from '../rule/draft.svelte'
   import { without } from '../rule/sentence'
   import { type Mapping, plain } from '../rule/text'
+  import { zoneText } from '../timing/zone'
   import { count, number } from '../words'
+  import { entering, previews, recipientsOf, sum } from './reach'
   import { followedKey } from './schedule'
 
-  /** Counts whom a channel can reach, by previewing audiences that are never stored. */
-  let { channel, draft }: { channel: Channel; draft: Draft } = $props()
+  interface Props {
+    channel: Channel
+    draft: Draft
+    announces: boolean
+    /** Receives the number of an announcement's recipients. */
+    reached?: number
+  }
 
-  const counted = new Latest<Forecast | undefined>()
+  /** Counts whom a channel can reach, by previewing audiences that are never stored. */
+  let { channel, draft, announces, reached = $bindable() }: Props = $props()
+
+  const counted = new Latest<Forecast[]>()
   const definition = $derived(plain(draft.doc, []) as Mapping)
   /** The members of an existing audience show what share of later ones can be reached. A new rule often has none. */
-  const ofMembers = $derived(!draft.scope && !!followedKey(definition))
+  const ofMembers = $derived(!draft.scope && (announces || !!followedKey(definition)))
+  const recipients = $derived(counted.value && recipientsOf(counted.value, 'reach--all'))
+  const percent = new Intl.NumberFormat('en', { style: 'percent', maximumSignificantDigits: 2 })
 
   async function reachable({ address, consent, exclude }: Channel, signal: AbortSignal) {
     const all: object[] = [{ trait: address.trait, blank: false }]
     if (consent !== 'none') all.push(await grantedCondition(consent, signal))
     if (ofMembers) all.push({ audience: 'reach--rule' })
     if (exclude) all.push({ audience: exclude, is: 'not_member' })
-    return { audience: 'reach--all', when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
+    const carry = { address: { trait: address.trait, trusted_only: true } }
+    return { audience: 'reach--all', when: { all }, carry, enter_during: definition.enter_during }
   }
 
   // It is text, so that an edit which leaves the rule as it is starts no new count.
@@ -33,23 +46,27 @@
     return JSON.stringify([{ ...rule, audience: 'reach--rule' }])
   })
 
+  const hoursText = $derived(JSON.stringify(definition.enter_during))
+
   $effect(() => {
     const chosen = channel
     const rules: object[] = JSON.parse(ruleText)
+    void [ofMembers, hoursText]
     counted.value = undefined
     return debounced(counted, async (signal) => {
       const definitions = JSON.stringify([await reachable(chosen, signal), ...rules])
-      const request = { definitions, channel: chosen.channel }
-      let all: Forecast | undefined
-      await parts(request, signal, (forecast) => (all = forecast))
-      return all
+      return previews(definitions, chosen.channel, signal)
     })
   })
 
-  /** Leaves out the people whose address is not trusted, or of no use to the vendor. */
-  function size({ audiences, missing = [] }: Forecast, key: string): number {
-    const { enter = 0, delayed = 0 } = audiences[key] ?? {}
-    return missing.filter((m) => m.audience === key).reduce((n, m) => n - m.members, enter - delayed)
+  $effect(() => {
+    reached = announces && ofMembers ? recipients?.people : undefined
+  })
+
+  /** Names those who were counted. An audience that has not started has fewer members than recipients. */
+  function whole(members: number, reachable: number): string {
+    if (!ofMembers) return 'all your users'
+    return announces || members < reachable ? 'those who match today' : `the audience’s ${count(members, 'member')}`
   }
 </script>
 
@@ -57,26 +74,40 @@
   <h2>Reach</h2>
   {#if counted.error}
     <p class="quiet">The people could not be counted: {counted.error}</p>
-  {:else if counted.value}
+  {:else if counted.value && recipients}
     {@const members = ofMembers
-      ? size(counted.value, 'reach--rule')
-      : (counted.value.audiences['reach--rule']?.enter ?? 0)}
+      ? entering(counted.value, 'reach--rule')
+      : sum(counted.value, (part) => part.audiences['reach--rule']?.enter)}
     <dl class="figures">
       <div>
         <dt>
-          of {ofMembers ? `the audience’s ${count(members, 'member')}` : 'all your users'} can be reached on {channel.channel}
+          of {whole(members, recipients.people)} can be reached on {channel.channel}
         </dt>
-        <dd class="figure">{number(size(counted.value, 'reach--all'))}</dd>
+        <dd class="figure">{number(recipients.people)}</dd>
       </div>
     </dl>
-    {#if members}
+    {#if recipients.zone && recipients.people}
+      {@const { people, withoutZone, zone } = recipients}
+      <p>
+        {#if withoutZone}
+          The time zone of {percent.format(withoutZone / people)} of them ({number(withoutZone)}) is unknown. They get {zoneText(
+            zone,
+          )}.
+        {:else}
+          All of them have a time zone. Anybody without one gets {zoneText(zone)}.
+        {/if}
+      </p>
+    {/if}
+    {#if members && !announces}
       <p class:warning={ofMembers}>Nothing is sent to the {count(members, 'user')} matching now.</p>
     {/if}
   {:else}
     <Loading what="Counting people" />
   {/if}
   <p class="quiet">
-    {#if draft.scope}
+    {#if announces}
+      Each {noun(draft.scope)} that matches between the start and the end causes one message.
+    {:else if draft.scope}
       Each {noun(draft.scope)} that starts to match after the launch sends a message to its owner, if they can be reached.
     {:else}
       Only people who {ofMembers ? 'enter the audience' : 'start to match'} after the launch get the message.

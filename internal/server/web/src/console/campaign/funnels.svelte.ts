@@ -23,7 +23,7 @@ async function readFunnel(key: string, signal: AbortSignal): Promise<Schemas['Fu
   return report
 }
 
-/** An audience's funnel, read again while the component that created it is mounted. */
+/** An audience's funnel, read again while the component that created it is mounted. An empty key reads none. */
 export class Funnels extends Latest<Schemas['FunnelReport']> {
   running = $state(false)
   readonly #key: () => string
@@ -43,7 +43,7 @@ export class Funnels extends Latest<Schemas['FunnelReport']> {
   }
 
   async refresh(): Promise<void> {
-    if (this.running) return
+    if (this.running || !this.#key()) return
     this.running = true
     const [began, { signal }] = [performance.now(), this.#closed]
     await this.read(() => readFunnel(this.#key(), signal), signal)

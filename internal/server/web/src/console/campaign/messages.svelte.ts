@@ -5,6 +5,7 @@ import { type Channel, getChannel } from '../destinations/channel'
 import { fieldsOf, formOf, type Row } from '../destinations/form'
 import { readFields, textOf, withChanges, writeValue } from '../manage/document'
 import { getResource, putResource, type Resource } from '../manage/resource'
+import { secondsOf } from '../rule/waits'
 import { storeNewAttributes } from './recipient.svelte'
 
 interface Edit {
@@ -31,6 +32,8 @@ export class MessageDraft {
   rows: Row[]
   /** What someone else has stored since the draft was begun. */
   theirs = $state.raw<Resource>()
+  /** The `max_age` that the edited dates of an announcement need. */
+  neededAge = $state<string>()
 
   constructor(stored: Resource, channel: Channel) {
     this.stored = $state.raw(stored)
@@ -39,19 +42,25 @@ export class MessageDraft {
   }
 
   get changed(): boolean {
-    return !matches(this.rows, this.stored)
+    return !matches(this.rows, this.stored) || this.#expiresEarly
+  }
+
+  /** A longer `max_age` is kept, because the end cancels the messages anyway. */
+  get #expiresEarly(): boolean {
+    return secondsOf(this.neededAge) > secondsOf(this.stored.spec.max_age ?? '1h')
   }
 
   /** Returns the destination's document. It throws if a row has a mistake. */
   text(): string {
     const { text } = this.stored
-    return withChanges(text, { map: fieldsOf(rowsOf(this.stored), true) }, { map: fieldsOf(this.rows, true) })
+    const edited = { map: fieldsOf(this.rows, true), ...(this.#expiresEarly && { max_age: this.neededAge }) }
+    return withChanges(text, { map: fieldsOf(rowsOf(this.stored), true) }, edited)
   }
 
   /** Takes over a newer version, or keeps it beside a draft that differs from it. */
   follow(newer: Resource) {
     if (newer.version <= this.stored.version) return
-    if (!this.changed || matches(this.rows, newer)) this.reset(newer)
+    if (matches(this.rows, this.stored) || matches(this.rows, newer)) this.reset(newer)
     else if (matches(rowsOf(this.stored), newer)) this.rebase(newer)
     else this.theirs = newer
   }

@@ -12,11 +12,10 @@ export function definitionOf(yaml: string): Mapping {
   return isMapping(definition) ? definition : {}
 }
 
-const loadStored = (key: string): Promise<Stored> => ask<Stored>('console/definition', { key })
+export const loadStored = (key: string): Promise<Stored> => ask<Stored>('console/definition', { key })
 
 /** Returns the audience of a new campaign that follows a stored one. */
-export async function newFollower(key: string): Promise<Mapping> {
-  const { scope, everyone, carry, goal } = definitionOf((await loadStored(key)).yaml)
+export function newFollower(key: string, { scope, everyone, carry, goal }: Mapping): Mapping {
   return { audience: 'campaign--draft', scope, everyone, follow: true, when: { audience: key }, carry, goal }
 }
 

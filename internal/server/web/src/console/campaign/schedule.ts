@@ -4,9 +4,12 @@ import type { Channel } from '../destinations/channel'
 import { noun } from '../nouns'
 import { cartEventsOf, isNotInVisit } from '../rule/cart'
 import { hasOnly, listed, names, span, times } from '../rule/sentence'
-import { isMapping, type Mapping } from '../rule/text'
+import { isMapping, type Mapping, same } from '../rule/text'
 import { secondsOf, sessionTimeout } from '../rule/waits'
+import { datesText } from '../timing/dates'
+import { type Hours, hoursText } from '../timing/hours'
 import { number } from '../words'
+import { datesOf } from './dates'
 
 /** A frequency cap that several audiences share. */
 export interface Cap {
@@ -23,7 +26,7 @@ const groups = ['all', 'any', 'none', 'not']
 const mappings = (value: unknown): Mapping[] => [value].flat().filter(isMapping)
 
 /** Returns the conditions that all must hold. */
-const required = (when: unknown): Mapping[] => mappings(when).flatMap((c) => (c.all ? required(c.all) : [c]))
+export const required = (when: unknown): Mapping[] => mappings(when).flatMap((c) => (c.all ? required(c.all) : [c]))
 
 const followedCondition = (d: Mapping): Mapping | undefined =>
   d.follow === true ? required(d.when).find((c) => c.audience && c.is !== 'not_member') : undefined
@@ -48,6 +51,8 @@ export function withOriginal(d: Mapping, original: Mapping): Mapping {
     scope: d.scope,
     when: { all: [original.when, ...required(d.when).filter((c) => c !== followedCondition(d))] },
     hold_for: sumOfWaits(d.hold_for, original.hold_for),
+    schedule: d.schedule ?? original.schedule,
+    enter_during: d.enter_during ?? original.enter_during,
     linger: longer('linger'),
     cooldown: longer('cooldown'),
     max_entries: [d.max_entries, original.max_entries].flat(),
@@ -86,6 +91,13 @@ function absence(c: Mapping): string | undefined {
     : wait
 }
 
+/** Describes the wait of a rule that needs an event or a page view, and none of them lately. */
+function lapse([did, stopped]: Mapping[]): string | undefined {
+  if (!did || stopped?.count !== 0 || !hasOnly(stopped, 'event', 'page', 'count', 'within')) return undefined
+  if (!same([did.event, did.page], [stopped.event, stopped.page]) || !secondsOf(stopped.within)) return undefined
+  return `${span(stopped.within)} after the last ${did.event ? names(did.event) : 'page view'}`
+}
+
 function visitOf([first = {}]: Mapping[]): string {
   if (cartEventsOf(first)) return 'a visit that leaves a product in their cart'
   const happened = first.event && (first.count === undefined || Number(first.count) > 0)
@@ -96,7 +108,7 @@ function moment(d: Mapping): string {
   const conditions = required(d.when)
   const [they, match] = scopeOf(d) ? ['it', 'matches'] : ['they', 'match']
   const hold = secondsOf(d.hold_for) ? span(d.hold_for) : ''
-  const wait = hold ? undefined : conditions.map(absence).find(Boolean)
+  const wait = hold ? undefined : (conditions.map(absence).find(Boolean) ?? lapse(conditions))
   if (waitsForVisitEnd(d)) {
     if (wait) return `${wait}, never during a visit`
     return `${hold ? `${hold} after` : 'at'} the end of ${visitOf(conditions)}, if they still match the rule`
@@ -142,10 +154,21 @@ function frequency(d: Mapping, channel: Channel | undefined, caps: Cap[]): strin
   return channel.limit ? `${again}, up to the channel’s limit of ${rate(channel.limit)}` : `${again}, without any limit`
 }
 
-/** Says in one sentence when a person gets the message, and how often. */
+/** Says when a person gets the message, and how often. */
 export function schedule(d: Mapping, channel?: Channel, caps: Cap[] = []): string {
   const who = scopeOf(d) ? `Each ${noun(scopeOf(d))}’s owner` : 'A person'
-  return `${who} gets the message ${moment(d)}, and ${frequency(d, channel, caps)}.`
+  const dates = datesOf(d)
+  const sentences = [
+    dates.announce
+      ? `${who} gets the message once: at the start if the rule matches then, or else as soon as it does.`
+      : `${who} gets the message ${moment(d)}, and ${frequency(d, channel, caps)}.`,
+  ]
+  if (datesText(dates)) sentences.push(`The campaign runs ${datesText(dates)}.`)
+  const hours = new Set(
+    [d.enter_during as Hours | undefined, channel?.send_during].flatMap((h) => (h ? hoursText(h) : [])),
+  )
+  if (hours.size) sentences.push(`Messages wait for the hours ${[...hours].join(', and then for those ')}.`)
+  return sentences.join(' ')
 }
 
 /** Estimates how soon, in seconds, a visitor's own actions can make a condition true again. */

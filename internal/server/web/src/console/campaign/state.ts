@@ -6,6 +6,7 @@ import { live } from '../live.svelte'
 import { listAll } from '../rest'
 import { due } from '../timing/due'
 import { span } from '../words'
+import { periodText, phaseOf } from './dates'
 
 export interface State {
   label: string
@@ -69,6 +70,25 @@ function stateOfHold({ reason, until, open, forwarder }: NonNullable<Status['hol
   return { label: 'Holding', tone: 'slow', meaning: sentences.join(' '), holding: true }
 }
 
+const phases: Record<string, State> = {
+  scheduled: { label: 'Scheduled', tone: '' },
+  ended: { label: 'Ended', tone: '' },
+}
+
+/** Returns the state of an audience outside its dates. */
+export function stateOfDates(key = ''): State | undefined {
+  const period = live.row(key)?.is.schedule
+  return period && phases[phaseOf(period, live.now)]
+}
+
+export const hasEnded = (key?: string): boolean => stateOfDates(key) === phases.ended
+
+/** Says when an audience starts, ends or ended, or returns ''. */
+export function nextDate(key: string): string {
+  const period = live.row(key)?.is.schedule
+  return period ? periodText(period, live.now) : ''
+}
+
 function stateOfMessage(message: Status): State {
   const waiting = `People who become due meanwhile wait up to ${longestWait([message])} for their message, and are then skipped.`
   const channel = `An administrator has paused the channel ${message.channel}.`
@@ -98,13 +118,14 @@ function stateOfMessage(message: Status): State {
   if (rule === 'shadow') return { label: 'Shadow', tone: 'shadow', meaning: 'In shadow mode, nobody gets the message.' }
   if (message.starting || (message.state === 'running' && awaitsRule(message))) return { label: 'Starting', tone: '' }
   if (message.hold) return stateOfHold(message.hold)
-  if (message.state === 'running') return states.running
+  if (message.state === 'running') return stateOfDates(message.audience) ?? states.running
   const state = states[message.state]
   return { ...state, meaning: `${troubles[message.state] ?? state.meaning} ${waiting}` }
 }
 
 /** Returns the state of a campaign, which has at least one message. Where they differ, it shows the worst. */
 export function stateOf(messages: Status[]): State {
+  if (hasEnded(messages[0]!.audience)) return phases.ended!
   const all = messages.map(stateOfMessage)
   const failing = all.find((s) => s.tone === 'bad')
   if (failing) return failing

@@ -92,6 +92,8 @@ export interface Template {
   description: string
   /** Whom the launch leaves out, if that may surprise. */
   note?: string
+  /** It is an announcement, which also reaches those who match already. */
+  announces?: boolean
   /** An order cancels its message. */
   endsWithOrder?: boolean
   /** The events without which it is wrong or sends nothing. */
@@ -106,6 +108,7 @@ export interface Template {
 
 const productIds = ['product_id', 'productId', 'item_id', 'sku', 'id', 'name']
 const productNames = ['name', 'product_name', 'item_name', 'title']
+const prices = ['price', 'unit_price']
 const totals = ['total', 'revenue', 'value', 'amount']
 export const firstNames = ['first_name', 'firstName', 'firstname', 'given_name', 'givenName']
 const orderIds = ['order_id', 'orderId', 'transaction_id', 'order_number', 'orderNumber']
@@ -133,13 +136,13 @@ function afterVisit(site: Site, address: string, conditions: Mapping[], settings
 }
 
 const onceIn = (within: string): Mapping => ({ count: 1, within, new_entries_only: true })
-const onlyOnce: Mapping = { count: 1, per: 'lifetime', new_entries_only: true }
+export const onlyOnce: Mapping = { count: 1, per: 'lifetime', new_entries_only: true }
 
 function abandonedCart(site: Site, address: string): Mapping {
   const { added, removed, checkout, ordered } = site.events
   const id = site.property(productIds, 'added', 'removed')
   const cart = { added, removed, ordered, id, quantity: site.property(['quantity', 'qty'], 'added', 'removed') }
-  const details = { name: site.property(productNames, 'added'), price: site.property(['price', 'unit_price'], 'added') }
+  const details = { name: site.property(productNames, 'added'), price: site.property(prices, 'added') }
   return afterVisit(
     site,
     address,
@@ -242,9 +245,12 @@ function winBack(site: Site, address: string): Mapping {
 function lapsedReader(site: Site, address: string): Mapping {
   const byPages = site.usesPagesFor('read')
   const reading = byPages ? { page: '*' } : { event: site.events.read }
-  const settings = { hold_for: '7d', max_entries: onceIn('60d') }
+  const lapsed = [
+    { ...reading, count: 3, within: '21d' },
+    { ...reading, count: 0, within: '7d' },
+  ]
   return {
-    ...afterVisit(site, address, [{ ...reading, count: 3, within: '21d' }], settings, {}),
+    ...afterVisit(site, address, lapsed, { max_entries: onceIn('60d') }, {}),
     goal: byPages ? undefined : { ...reading, within: '7d' }, // the form's goal is an event
   }
 }
@@ -253,6 +259,25 @@ const unusableForReaders = (site: Site): string[] =>
   site.usesPagesFor('read')
     ? ['No event for reading an article was found, so every page view counts, and there is no goal.']
     : []
+
+/** The user fills in the product and its new price. */
+function priceDrop(site: Site, address: string): Mapping {
+  const { viewed, ordered } = site.events
+  const price = site.property(prices, 'viewed')
+  const where = {
+    [site.property(productIds, 'viewed') ?? 'product_id']: { eq: null },
+    ...(price && { [price]: { gt: null } }),
+  }
+  return {
+    ...afterVisit(site, address, [], { max_entries: onlyOnce }, {}),
+    when: { all: [{ event: viewed, where, since: ordered, within: '30d' }, hasAddress(address)] },
+  }
+}
+
+const unusableForPrices = (site: Site): string[] =>
+  site.property(prices, 'viewed')
+    ? []
+    : [`${site.events.viewed} has no property price, so people who saw only the new price get the message too.`]
 
 const emptied = 'people who empty their cart get the message too'
 
@@ -283,6 +308,17 @@ export const templates: Template[] = [
     uses: { added: 'people with a cart get the message too', checkout: '' },
     endsWithOrder: true,
     definition: abandonedBrowsing,
+  },
+  {
+    name: 'Price drop',
+    description: 'Tells the people who viewed one product, and have not ordered since, that it costs less now.',
+    note: 'In the rule, choose the product, and enter its new price after “is greater than”.',
+    announces: true,
+    needs: ['viewed', 'ordered'],
+    uses: {},
+    unusable: unusableForPrices,
+    endsWithOrder: true,
+    definition: priceDrop,
   },
   {
     name: 'Welcome',
@@ -316,7 +352,7 @@ export const templates: Template[] = [
   },
   {
     name: 'Lapsed reader',
-    description: 'Invites regular readers back when they have stayed away for a week.',
+    description: 'Invites regular readers back when they have read nothing for a week.',
     note: 'Readers who have already lapsed get nothing.',
     needs: ['read'],
     uses: {},

@@ -7,8 +7,8 @@
   import Table from '../manage/Table.svelte'
   import { rest } from '../rest'
   import { person } from '../route.svelte'
-  import { number, quoted, short, span, when } from '../words'
-  import { outcomes, skipOf } from './words'
+  import { number, short, span, when } from '../words'
+  import { outcomes, reasonOf } from './words'
 
   /** A destination's outcomes over time, and its latest ones. `children` go between the two. */
   let { name, children }: { name: string; children: Snippet } = $props()
@@ -74,7 +74,7 @@
         <td><span class="tag {tone}">{label}</span></td>
         <td>{d.type === 'entered' ? 'Entered' : 'Exited'} {live.nameOf(d.audience)}</td>
         <td><time>{when(Date.parse(d.settledAt ?? d.at), live.now)}</time></td>
-        <td class="wraps">{d.outcome === 'skipped' ? skipOf(d) : quoted(d.reason ?? '')}</td>
+        <td class="wraps">{reasonOf(d)}</td>
       </tr>
     {/each}
   </Table>

@@ -1,13 +1,20 @@
 <script lang="ts">
   import { untrack } from 'svelte'
+  import { dryRun, type Plan } from '../campaign/plan'
+  import { live } from '../live.svelte'
   import DeleteResource from '../manage/DeleteResource.svelte'
   import { type Fields, readFields, textOf, withChanges } from '../manage/document'
   import { Action } from '../manage/request.svelte'
-  import { putResource, type Resource } from '../manage/resource'
+  import { getResource, putResource, type Resource } from '../manage/resource'
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
   import { navigateWhileShown } from '../route.svelte'
+  import { same } from '../rule/text'
+  import { daytime, type Hours } from '../timing/hours'
+  import HoursPicker from '../timing/HoursPicker.svelte'
+  import NeedsLevel from '../timing/NeedsLevel.svelte'
   import type { Channel } from './channel'
+  import ChannelHours from './ChannelHours.svelte'
   import ConnectionForm from './ConnectionForm.svelte'
   import { documentOf, formOf } from './form'
 
@@ -16,6 +23,7 @@
 
   const original = untrack(() => stored?.text ?? '')
   const spec: Partial<Channel> = readFields(original)
+  const storedHours = untrack(() => stored?.spec.send_during as Hours | undefined)
   const before = {
     ...formOf({ ...spec, destination: spec.channel }),
     address: spec.address?.trait ?? 'email',
@@ -26,9 +34,13 @@
     count: textOf(spec.limit?.count),
     within: spec.limit?.within ?? '7d',
     tests: [spec.test_addresses ?? []].flat().join(', '),
+    hasHours: !!storedHours,
+    hours: storedHours ?? daytime(),
   }
   let form = $state(structuredClone(before))
   const declaring = $state({ inverted: false, explicit: true })
+  let newHours = $state.raw<Plan>()
+  const hours = $derived(form.hasHours ? $state.snapshot(form.hours) : undefined)
   const saving = new Action()
   const navigate = navigateWhileShown()
   const undeclared = $derived(consents.includes(form.consent.trim()) ? '' : form.consent.trim())
@@ -47,6 +59,7 @@
       consent: f.consent.trim(),
       exclude: f.exclude.trim(),
       limit: f.count && { count: Number(f.count), within: f.within.trim() },
+      send_during: f.hasHours ? f.hours : undefined,
       test_addresses: f.tests.trim() && f.tests.split(',').flatMap((address) => address.trim() || []),
     }
   }
@@ -58,10 +71,23 @@
       const values = declaring.inverted ? { withdrawn: true, granted: [false, null] } : {}
       const resubscribe = declaring.explicit ? 'explicit' : undefined
       const declaration = withChanges('', {}, { consent: undeclared, ...values, resubscribe })
-      await rest('POST', 'definitions', { text: `${declaration}---\n${text}`, dryRun: true })
+      await dryRun(`${declaration}---\n${text}`)
       await rest('POST', 'definitions', { text: declaration, wait: true })
     }
+    const plan = stored && !same(hours, storedHours) ? await dryRun(text) : undefined
+    if (plan?.campaignHours?.length) {
+      newHours = { ...plan, text }
+      return
+    }
     await putResource('channel', form.name, text, stored)
+    navigate('#/destinations')
+  }
+
+  /** Stores the channel and its campaigns' audiences in one apply, unless someone has changed any of them. */
+  async function saveWithCampaigns(text: string) {
+    const { version } = await getResource('channel', form.name)
+    if (version !== stored!.version) throw new Error(`${form.name} was changed by someone else. Reload the page.`)
+    await rest('POST', 'definitions', { text, revision: newHours!.revision, wait: true })
     navigate('#/destinations')
   }
 </script>
@@ -141,6 +167,17 @@
         </p>
       {/if}
     </section>
+    <section class="card panel" aria-label="Quiet hours">
+      <h2>Quiet hours</h2>
+      <label class="check">
+        <input type="checkbox" bind:checked={form.hasHours} disabled={!live.hasTiming} />Send only at certain hours
+      </label>
+      <NeedsLevel />
+      {#if form.hasHours}
+        <HoursPicker bind:value={form.hours} label="Sending hours" />
+        <p class="quiet">At other times, the messages of all campaigns wait. Tests are sent at once.</p>
+      {/if}
+    </section>
     {#if saving.error}<p class="failure" role="alert">{saving.error}</p>{/if}
     <div class="actions">
       <button class="button main" disabled={saving.busy}>{stored ? 'Save' : 'Connect channel'}</button>
@@ -155,3 +192,12 @@
     </div>
   {/if}
 </div>
+{#if newHours?.campaignHours}
+  <ChannelHours
+    text={newHours.text}
+    {hours}
+    campaigns={newHours.campaignHours}
+    save={saveWithCampaigns}
+    close={() => (newHours = undefined)}
+  />
+{/if}

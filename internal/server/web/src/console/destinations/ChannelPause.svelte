@@ -74,7 +74,7 @@
     </Dialog>
   {:else if asking === 'resume'}
     <Dialog title="Resume the channel {name}?" verb="Resume" {submit} {close}>
-      <Waiting pending={channel.pending} {limit} bind:skip />
+      <Waiting messages={campaigns} pending={channel.pending} {limit} bind:skip />
       {#if ownPauses}<p>Campaigns with a pause of their own stay paused: {ownPauses}.</p>{/if}
     </Dialog>
   {/if}

@@ -6,8 +6,8 @@
   import { Polled } from '../manage/request.svelte'
   import { person } from '../route.svelte'
   import { due } from '../timing/due'
-  import { byTime, cause, quoted, short, when } from '../words'
-  import { destination, outcomes, skipOf } from './words'
+  import { byTime, cause, short, when } from '../words'
+  import { destination, outcomes, reasonOf, skipOf } from './words'
 
   /** What the destinations did with a user's recent transitions, including those of merged IDs and owned entities. */
   let { key, linked, owned }: { key: string; linked: string[]; owned: string[] } = $props()
@@ -25,8 +25,8 @@
   let most = $state(page)
 
   function why(delivery: Delivery): string {
-    const { outcome, reason = '', exit, openUntil } = delivery
-    if (outcome !== 'skipped') return quoted(reason)
+    const { outcome, exit, openUntil } = delivery
+    if (outcome !== 'skipped') return reasonOf(delivery)
     if (openUntil) return `${skipOf(delivery)}. Still open until ${due(Date.parse(openUntil), live.now)}`
     if (!exit) return skipOf(delivery)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)

@@ -90,6 +90,7 @@
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
         history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries: to stop
         it and keep them, select Pause.
+        {#if status.deferred}Messages that wait for the channel’s hours are dropped too.{/if}
       </DeleteResource>
     </div>
   {/if}
@@ -103,7 +104,11 @@
   </Dialog>
 {:else if asking === 'skip'}
   <Dialog title="Skip the entries up to now?" verb="Skip and resume" danger {submit} {close}>
-    <p>This drops {count(status.pending, 'pending transition')}. Later entries are sent.</p>
+    <p>
+      This drops {count(status.pending, 'pending transition')}{status.deferred
+        ? ', and any that wait for the channel’s hours'
+        : ''}. Later entries are sent.
+    </p>
   </Dialog>
 {:else if asking === 'discard'}
   <Dialog title="Discard {count(status.deadLetters, 'dead letter')}?" verb="Discard" danger {submit} {close}>
@@ -197,6 +202,7 @@
             {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
               ? `, ${number(redriven.untried)} left${redriven.running ? `, of which workers are still handling ${number(redriven.running)}` : ': redrive again'}`
               : ''}. {sentence(redriven.lastError)}
+            {#if redriven.deferred}Waiting for the channel’s hours: {number(redriven.deferred)}.{/if}
           </p>
         {/if}
         {#if status.lastError && status.lastErrorAt}

@@ -3,6 +3,7 @@
 import type { Schemas } from '../api'
 import { getResource, type Resource } from '../manage/resource'
 import { listAll, rest } from '../rest'
+import type { Hours } from '../timing/hours'
 import { carriedChoice, type Row } from './form'
 
 export interface Channel {
@@ -13,6 +14,7 @@ export interface Channel {
   consent: string
   exclude?: string
   limit?: { count: number; within: string }
+  send_during?: Hours
   test_addresses?: string[]
   map?: Record<string, unknown>
 }

@@ -1,4 +1,6 @@
 import type { Schemas } from '../api'
+import { instantText } from '../timing/dates'
+import { quoted } from '../words'
 
 export type Status = Schemas['DestinationStatus']
 
@@ -116,5 +118,13 @@ export function skipReason(reason: string, scope?: string): string {
 /** Returns why a delivery was skipped. */
 export const skipOf = ({ reason = '', ownerless }: Schemas['DestinationDelivery']): string =>
   ownerless ? 'Had no owner to send to, as happens if it dates from before the launch' : skipReason(reason)
+
+/** Explains an outcome. The end of quiet hours is on the recipient's clock. */
+export function reasonOf(delivery: Schemas['DestinationDelivery']): string {
+  const { outcome, reason = '', dueAt, zone } = delivery
+  if (outcome === 'skipped') return skipOf(delivery)
+  if (reason === 'quiet_hours' && dueAt) return `Quiet hours: waits until ${instantText(Date.parse(dueAt), zone)}`
+  return quoted(reason)
+}
 
 export const destination = (name: string) => `#/destinations/${encodeURIComponent(name)}`

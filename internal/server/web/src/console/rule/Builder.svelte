@@ -2,6 +2,8 @@
   import { onMount, type Snippet, untrack } from 'svelte'
   import type { Schemas } from '../api'
   import { ask, keepAsking, question } from '../ask'
+  import Announce from '../campaign/Announce.svelte'
+  import type { Announcement } from '../campaign/dates'
   import MessageEdits from '../campaign/MessageEdits.svelte'
   import type { MessageDrafts } from '../campaign/messages.svelte'
   import { drafts } from '../drafts'
@@ -60,7 +62,8 @@
 
   let recipes = $state.raw<Recipe[]>([])
   let cost = $state.raw<Schemas['RecordedCost']>()
-  let asks = $state<'apply' | 'delete'>()
+  let asks = $state<'apply' | 'announce' | 'delete'>()
+  let announcements = $state.raw<Announcement[]>([])
   let waits = $state(false)
   let said = $state('')
 
@@ -166,6 +169,12 @@
   }
 
   async function apply() {
+    announcements = draft.checked?.announcements ?? []
+    if (announcements.length) asks = 'announce'
+    else await store()
+  }
+
+  async function store() {
     ;[asks, waits, said] = [undefined, true, '']
     const [text, draftKey] = [draft.text, key]
     const done = await messages.applyWith((edits) => draft.apply(text, undefined, edits))
@@ -290,8 +299,11 @@
     {#if row?.status === 'shadow'}<p>Connected tools are not affected.</p>
     {:else}<p>{row?.size ? `${people(row.size)} will exit immediately, also in connected tools.` : 'This audience has no members.'}</p>{/if}
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
+    {#if row?.is.schedule?.announce}<p>Usher forgets who has had this announcement. If you launch it again, they get it again.</p>{/if}
     <Discards {key} />
   </Ask>
+{:else if asks === 'announce'}
+  <Announce {announcements} definitions={[draft.text]} submit={store} close={() => (asks = undefined)} />
 {:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length || discarded.length || draft.failingTests.length)}
   <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : discarded.length ? 'This discards history' : draft.failingTests.length ? 'A test fails' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}

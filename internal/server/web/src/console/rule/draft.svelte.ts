@@ -31,6 +31,8 @@ export interface Checked {
   findings: Finding[]
   changes?: 'added' | 'changed' | 'unchanged'
   triggers?: Schemas['ControlTrigger'][]
+  announcements?: Schemas['ChangeResult']['announcements']
+  campaignHours?: Schemas['ChangeResult']['campaignHours']
 }
 
 export type Observed = Schemas['RecordedObserved']
@@ -206,13 +208,13 @@ function together(a: Forecast, b: Forecast): Forecast {
   const audiences = { ...a.audiences }
   for (const [key, m] of Object.entries(b.audiences)) {
     const sum = audiences[key] ?? { members: 0, enter: 0, leave: 0 }
-    audiences[key] = { members: sum.members + m.members, enter: sum.enter + m.enter, leave: sum.leave + m.leave, delayed: (sum.delayed ?? 0) + (m.delayed ?? 0) }
+    audiences[key] = { members: sum.members + m.members, enter: sum.enter + m.enter, leave: sum.leave + m.leave, delayed: (sum.delayed ?? 0) + (m.delayed ?? 0), return: (sum.return ?? 0) + (m.return ?? 0) }
   }
   const discards = { ...a.discards }
   for (const [id, d] of Object.entries(b.discards ?? {})) {
     discards[id] = { users: (discards[id]?.users ?? 0) + d.users, waits: (discards[id]?.waits ?? 0) + (d.waits ?? 0) }
   }
-  return { at: b.at, done: a.done + b.done, of: a.of, audiences, discards, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
+  return { at: b.at, done: a.done + b.done, of: a.of, audiences, discards, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], recipients: [...(a.recipients ?? []), ...(b.recipients ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
 }
 
 function joined(a: Hindsight, b: Hindsight): Hindsight {

@@ -3,6 +3,7 @@ package audit
 import (
 	"encoding/json"
 	"fmt"
+	"sync"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
@@ -15,10 +16,15 @@ import (
 // engine, but decides independently when to evaluate a program, and on which input.
 type expressions map[string]cel.Program
 
-func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions, error) {
+// eventEnv returns the environment of expressions over an event.
+var eventEnv = sync.OnceValues(func() (*cel.Env, error) {
 	object := cel.MapType(cel.StringType, cel.DynType)
-	env, err := cel.NewEnv(cel.Variable("properties", object), cel.Variable("context", object), cel.Variable("traits", object),
+	return cel.NewEnv(cel.Variable("properties", object), cel.Variable("context", object), cel.Variable("traits", object),
 		cel.Variable("event", cel.StringType), cel.Variable("time", cel.DoubleType), celfunc.Functions())
+})
+
+func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions, error) {
+	env, err := eventEnv()
 	if err != nil {
 		return nil, err
 	}

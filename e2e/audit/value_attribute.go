@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"cel.dev/cel-go/cel"
 
@@ -149,7 +150,13 @@ func (vs *values) identitySuffix(c audience.Condition) string {
 	return ""
 }
 
+// knownFormulas caches parseFormula, which is slow.
+var knownFormulas sync.Map
+
 func parseFormula(text string) cel.Program {
+	if program, known := knownFormulas.Load(text); known {
+		return program.(cel.Program) //nolint:forcetypeassert // stored below
+	}
 	env, err := cel.NewEnv(celfunc.Functions())
 	if err != nil {
 		panic(fmt.Sprintf("audit: %v", err))
@@ -162,6 +169,7 @@ func parseFormula(text string) cel.Program {
 	if err != nil {
 		panic(fmt.Sprintf("audit: formula %q: %v", text, err))
 	}
+	knownFormulas.Store(text, program)
 	return program
 }
 

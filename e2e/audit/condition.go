@@ -95,19 +95,30 @@ func (k *keyAudit) group(g *audience.Group) bool {
 	}
 }
 
+// holding is the state of a held condition whose inner condition is true.
+type holding struct {
+	since  int64
+	met    bool // the latest result
+	marked bool // see lifecycle
+}
+
 // held tracks since when its condition is true, from evaluation to evaluation.
 func (k *keyAudit) held(c *audience.Held) bool {
-	id := k.rules.identity[c]
-	if !k.truth(c.Of) {
-		delete(k.heldSince, id)
-		return false
+	id, inner := k.rules.identity[c], k.truth(c.Of)
+	h, was := k.holdings[id]
+	if inner != was {
+		h.since, h.marked = k.now, k.readsScheduled(c.Of)
 	}
-	since, known := k.heldSince[id]
-	if !known {
-		since = k.now
-		k.heldSince[id] = k.now
+	met := inner && k.now-h.since >= int64(c.For)
+	if met != h.met && h.marked {
+		k.scheduled[id] = true
 	}
-	return k.now-since >= int64(c.For)
+	if inner {
+		k.holdings[id] = holding{since: h.since, met: met, marked: h.marked && !met}
+	} else {
+		delete(k.holdings, id)
+	}
+	return met
 }
 
 // latestContext returns a value from the latest event's context. It is missing if the event arrived when no

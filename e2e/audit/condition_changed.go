@@ -45,9 +45,17 @@ func (k *keyAudit) tellsOfChange(e *entry, before *history, path string) bool {
 		root, _, _ := strings.Cut(path, ".")
 		marked := slices.Contains(e.initial, any(path)) || slices.Contains(e.initial, any(root))
 		followsEvent := e.update && k.rules.owned && len(before.events) > 0
-		return len(before.setBy) > 0 || (k.level().CountsFirstTraits() && (marked || followsEvent))
+		return k.hadTraits(before) || (k.level().CountsFirstTraits() && (marked || followsEvent))
 	}
 	return e.public || before.standingAt(path) == 2
+}
+
+// hadTraits reports whether the traits that follow a history are not the key's first.
+func (k *keyAudit) hadTraits(before *history) bool {
+	if before.setBy["timezone"] != nil && k.level().IgnoresLoneTimezone() {
+		return len(before.setBy) > 1
+	}
+	return len(before.setBy) > 0
 }
 
 // sameValue reports whether two values are equal under eq, with either as the operand, or are an integer with and

@@ -79,8 +79,8 @@ func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 	for id, span := range f.plan.conditions {
 		r := replay(span)
 		k.backfilled[id] = slices.DeleteFunc(slices.Clone(r.events), func(e *entry) bool { return k.owner(e.o, nil) != nil || k.firsts.replaces(e) })
-		if since, known := r.heldSince[id]; known {
-			k.heldSince[id] = since
+		if h, known := r.holdings[id]; known {
+			k.holdings[id] = h
 		}
 		k.backfillMerged(f, id, f.plan.until-span)
 		k.backfilled[id] = f.withoutCounted(id, k.backfilled[id])

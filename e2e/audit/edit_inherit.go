@@ -19,8 +19,8 @@ type inheritedState struct {
 // heldStart is the start of an old held condition, which a new one takes unless one of its doubtful conditions is
 // backfilled with an event.
 type heldStart struct {
+	holding
 	id       string
-	since    int64
 	doubtful []string
 }
 
@@ -91,8 +91,8 @@ func (k *keyAudit) collectInherited(next *ruleSet) inheritedState {
 		for _, other := range h.from {
 			c := k.rules.distinct[other]
 			if _, held := c.(*audience.Held); held {
-				if since, holds := k.heldSince[other]; holds {
-					b.starts = append(b.starts, heldStart{id, since, h.doubtful[other]})
+				if old, holds := k.holdings[other]; holds {
+					b.starts = append(b.starts, heldStart{holding: holding{since: old.since, marked: old.marked}, id: id, doubtful: h.doubtful[other]})
 				}
 				if k.dependsOnInexact(&audience.Definition{When: c}) {
 					k.inexact[id] = true
@@ -117,13 +117,13 @@ func (k *keyAudit) collectInherited(next *ruleSet) inheritedState {
 
 // inherit adds the inherited state to the backfilled events.
 func (k *keyAudit) inherit(b inheritedState) {
-	starts := make(map[string]int64)
+	starts := make(map[string]holding)
 	for _, s := range b.starts {
-		if least, known := starts[s.id]; !k.foundAny(s) && (!known || s.since < least) {
-			starts[s.id] = s.since
+		if least, known := starts[s.id]; !k.foundAny(s) && (!known || s.since < least.since) {
+			starts[s.id] = s.holding
 		}
 	}
-	maps.Copy(k.heldSince, starts)
+	maps.Copy(k.holdings, starts)
 	for id, events := range b.events {
 		if b.exclusive[id] {
 			k.backfilled[id] = nil

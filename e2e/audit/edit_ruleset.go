@@ -24,6 +24,7 @@ type ruleSet struct {
 	order      []membership.AudienceKey // of evaluation
 	caps       []*audience.Definition   // also in defs: see lowerCaps
 	consents   declarations             // the declared traits
+	bounds     map[membership.AudienceKey]bounds
 
 	// from is the revision since which a condition counts events, in every log. identity is its canonical
 	// form.
@@ -55,6 +56,7 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 		identity: make(map[audience.Condition]string),
 		origin:   make(map[string]uint64),
 		distinct: make(map[string]audience.Condition),
+		bounds:   make(map[membership.AudienceKey]bounds, len(defs)),
 		read:     make(map[string]uint64),
 	}
 	f.consents, defs = splitConsents(defs)
@@ -62,6 +64,7 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 		if f.defs[d.Audience] = d; d.Cap != nil {
 			f.caps = append(f.caps, d.Definition)
 		}
+		f.bounds[d.Audience] = boundsOf(d.Schedule)
 		walk(d.When, func(c audience.Condition) { f.adopt(c, previous) })
 	}
 	f.order = evaluationOrder(f.defs)

@@ -209,6 +209,7 @@ func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membershi
 		if !k.rules.active(key) {
 			continue
 		}
+		a.mergeMark(other)
 		a.mergeHoldFor(other, k.now)
 		a.waitCause, a.queued = cmp.Or(a.waitCause, other.waitCause), a.queued || other.queued
 	}
@@ -225,8 +226,7 @@ func (k *keyAudit) offer(others map[membership.AudienceKey]*lifecycle) map[membe
 	}
 	for _, key := range k.rules.order {
 		a, d, other := k.audiences[key], k.rules.defs[key].Definition, rest[key]
-		away := d.OnSessionEnd == audience.ExitOnSessionEnd && k.openSession(k.now) == nil
-		if other == nil || !other.member && !other.offered || a.member || a.offered || away {
+		if other == nil || !other.member && !other.offered || a.member || a.offered || k.lacksSession(d) {
 			continue
 		}
 		full := func(of *audience.Definition) bool {
@@ -240,7 +240,7 @@ func (k *keyAudit) offer(others map[membership.AudienceKey]*lifecycle) map[membe
 			theirs := rest[of.Audience]
 			i := slices.Index(theirs.entries, other.enteredAt)
 			theirs.entries = slices.Delete(theirs.entries, i, i+1)
-			if !blocked {
+			if !blocked || announces(d) {
 				k.audiences[of.Audience].count(of.MaxEntries, other.enteredAt)
 			}
 		}

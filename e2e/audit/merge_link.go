@@ -49,7 +49,7 @@ type linkedHistory struct {
 	backfilled    map[string]list   // by identity
 	replayed      map[string]*entry // by path
 	duplicates    list
-	heldSince     map[string]int64
+	holdings      map[string]holding
 	lifecycles    map[membership.AudienceKey]*lifecycle
 	goals         goals
 	late          *entry // a single event that arrived after the link
@@ -181,7 +181,7 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	k.expireActivity()
 	p := &linkedHistory{
 		expiredBefore: k.expiredBefore, rules: k.rules, at: k.now, inexact: torn, public: l.public, rank: l.rank, senders: k.sendersAlong(&l, nil),
-		entries: gone, messageIDs: slices.Clone(k.messageIDs), firsts: maps.Clone(k.firsts), heldSince: k.heldSince, lifecycles: k.audiences,
+		entries: gone, messageIDs: slices.Clone(k.messageIDs), firsts: maps.Clone(k.firsts), holdings: k.holdings, lifecycles: k.audiences,
 		backfilled: make(map[string]list), replayed: make(map[string]*entry), duplicates: slices.Clone(k.duplicates),
 	}
 	p.goals, k.goals = goalsGone, goalsLeft
@@ -277,7 +277,7 @@ func (l list) split(since, at int64) (taken, left list) {
 // stays a member, unless the key is waiting.
 func (k *keyAudit) restart(user membership.UserKey) {
 	before := k.audiences
-	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
+	k.audiences, k.holdings = make(map[membership.AudienceKey]*lifecycle), make(map[string]holding)
 	clear(k.changedAt)
 	k.adopt(k.rules)
 	k.spreadThroughCaps()
@@ -291,7 +291,7 @@ func (k *keyAudit) restart(user membership.UserKey) {
 		if !k.rules.active(key) {
 			continue
 		}
-		a.flip(truth, k.now)
+		k.updateMark(a, d.Definition, a.flip(truth, k.now))
 		is := a.decide(d.Definition, k, false) && k.passCaps(a, d.Definition, true)
 		old := cmp.Or(before[key], &lifecycle{})
 		a.shadow = d.Status == audience.Shadow
@@ -306,8 +306,9 @@ func (k *keyAudit) restart(user membership.UserKey) {
 			k.emit(key, a, membership.Entered, d.Version, why, false)
 		}
 	}
+	k.beginClockWaits()
 	if len(k.list) == 0 {
-		clear(k.heldSince) // no history
+		clear(k.holdings) // no history
 	}
 }
 
@@ -429,10 +430,10 @@ func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit
 	}
 	for i, part := range slices.Backward(parts) {
 		sure := given.surelyRetained(part.entries)
-		part.heldSince, part.lifecycles = p.heldSince, p.lifecycles
+		part.holdings, part.lifecycles = p.holdings, p.lifecycles
 		if !sure || i < len(parts)-1 {
 			part.lifecycles, part.inexact = uncertain, maps.Clone(part.inexact)
-			for id := range p.heldSince {
+			for id := range p.holdings {
 				part.inexact[id] = true
 			}
 		}
@@ -466,10 +467,13 @@ func (k *keyAudit) mergeState(p *linkedHistory) {
 			k.replayed[path] = e
 		}
 	}
-	for id, since := range p.heldSince {
-		if own, known := k.heldSince[id]; !known || since < own {
-			k.heldSince[id] = since
+	for id, theirs := range p.holdings {
+		own, known := k.holdings[id]
+		if !known || theirs.since < own.since {
+			own.since = theirs.since
 		}
+		own.marked = own.marked || (theirs.marked && !own.met)
+		k.holdings[id] = own
 	}
 	k.addGoals(p.goals)
 	k.markInexact(maps.Clone(p.inexact))

@@ -231,7 +231,7 @@ func TestDeletedInTransit(t *testing.T) {
 		guest.links = []link{{to: "ada", at: 10, rank: 2}}
 		sent := guest.join("browser", &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}}, rules: first,
-			heldSince:  map[string]int64{first.identity[held]: 1},
+			holdings:   map[string]holding{first.identity[held]: {since: 1}},
 			lifecycles: map[membership.AudienceKey]*lifecycle{"waits": {member: true, truth: true, trueSince: 1}},
 		})
 		if len(sent) != 1 {

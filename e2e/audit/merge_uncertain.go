@@ -259,9 +259,9 @@ func (k *keyAudit) migrateLifecycles(p *linkedHistory) {
 	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return
 	}
-	p.lifecycles, p.heldSince = maps.Clone(p.lifecycles), maps.Clone(p.heldSince)
+	p.lifecycles, p.holdings = maps.Clone(p.lifecycles), maps.Clone(p.holdings)
 	maps.DeleteFunc(p.lifecycles, func(key membership.AudienceKey, _ *lifecycle) bool { _, kept := k.rules.defs[key]; return !kept })
-	maps.DeleteFunc(p.heldSince, func(id string, _ int64) bool { _, kept := k.rules.origin[id]; return !kept })
+	maps.DeleteFunc(p.holdings, func(id string, _ holding) bool { _, kept := k.rules.origin[id]; return !kept })
 	for key, a := range p.lifecycles {
 		if d, was := p.rules.defs[key]; was && d.HoldFor == 0 {
 			a.trueSince = membership.Never
@@ -312,6 +312,7 @@ func (k *keyAudit) expiredAtSender(p *linkedHistory) map[string]bool {
 func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 	out := k.inexact[inexactSessions] && (d.OnSessionEnd == audience.ExitOnSessionEnd || d.MaxEntries != nil && d.MaxEntries.Per == audience.PerSession)
 	out = out || k.inexact[inexactTraits] && d.MaxEntries != nil && d.MaxEntries.Zone.Trait != ""
+	out = out || (k.inexact[inexactTraits] && d.EnterDuring != nil && readsZoneTrait(d.EnterDuring))
 	walk(d.When, func(c audience.Condition) {
 		out = out || k.inexact[k.rules.identity[c]] || k.inexact[inexactTraits] && readsZoneTrait(c)
 		switch c := c.(type) {

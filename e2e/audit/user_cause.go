@@ -44,12 +44,16 @@ func (k *keyAudit) trackWaits() {
 		switch now := k.closeness(key); {
 		case now == no:
 			a.waitCause = ""
+		case k.input.cause != membership.CauseRuleChanged && k.isAnnounced(key):
 		case k.input.cause != "" && now > k.input.before[key] && !k.input.expected[key]:
 			a.waitCause = k.input.cause
 		}
 	}
+	k.beginClockWaits()
 	k.input = attribution{}
 	clear(k.endedWaits)
+	clear(k.scheduled)
+	clear(k.announced)
 }
 
 // noteEntry ends the wait for an audience that depends on the time of day, even one that the
@@ -97,9 +101,13 @@ func (k *keyAudit) prospect(key membership.AudienceKey, negated bool) int {
 	}
 	d := k.rules.defs[key]
 	spent := d.MaxEntries != nil && d.MaxEntries.Per == audience.PerLifetime && len(a.entries) >= d.MaxEntries.Count
-	away := d.OnSessionEnd == audience.ExitOnSessionEnd && k.openSession(k.now) == nil
-	if !a.member && (spent || away) {
+	closed := k.afterEnd(key) || (announces(d.Definition) && k.beforeStart(key))
+	if !a.member && (spent || closed || k.lacksSession(d.Definition)) {
 		return no
+	}
+	if k.unscheduled && announces(d.Definition) {
+		k.unscheduled = false
+		defer func() { k.unscheduled = true }()
 	}
 	return k.threeValued(d.When, negated)
 }
@@ -124,13 +132,21 @@ func (k *keyAudit) threeValued(c audience.Condition, negated bool) int {
 	case *audience.Not:
 		return yes - k.threeValued(c.Of, !negated)
 	case *audience.Held:
-		if since, began := k.heldSince[k.rules.identity[c]]; !began || k.now-since < int64(c.For) {
+		if k.unscheduled && k.readsScheduled(c) {
+			return definite(!k.holdings[k.rules.identity[c]].met)
+		}
+		if h, began := k.holdings[k.rules.identity[c]]; !began || k.now-h.since < int64(c.For) {
 			return min(k.threeValued(c.Of, negated), unknown)
 		}
 		return k.threeValued(c.Of, negated)
 	case *audience.Membership:
+		if k.unscheduled && k.readsScheduled(c) {
+			return definite(!k.truth(c))
+		}
 		a := k.audiences[c.Audience]
-		if k.prospect(c.Audience, negated != c.NotMember) != definite(a != nil && a.member) {
+		member := a != nil && a.member
+		early := !member && k.beforeStart(c.Audience)
+		if !early && k.prospect(c.Audience, negated != c.NotMember) != definite(member) {
 			return unknown
 		}
 	case *audience.TimeOfDay:
@@ -160,7 +176,26 @@ func (k *keyAudit) nthBest(cs []audience.Condition, n int, negated bool) int {
 	return results[len(cs)-n]
 }
 
-// delayed returns the cause of an entry that ends a wait.
+// entryCause returns the cause of an entry that is being decided, and that of its wait.
+func (k *keyAudit) entryCause(a *lifecycle, d *audience.Definition, why cause) (_ cause, wait membership.Cause) {
+	if k.isAnnounced(d.Audience) && !k.revising && !why.triggers() {
+		k.announced[d.Audience] = true
+		why.word, why.old, why.or = "", false, nil
+	}
+	if k.input.expected[d.Audience] {
+		why.word = "" // as if the time had passed
+	}
+	wait = a.waitCause
+	if wait == "" {
+		wait = k.restoredCause(d.Audience)
+	}
+	if wait == "" && k.input.cause == "" && a.marked && !announces(d) {
+		wait = membership.CauseRuleChanged
+	}
+	return why.delayed(wait), wait
+}
+
+// delayed returns the cause of a transition that ends a wait.
 func (c cause) delayed(wait membership.Cause) cause {
 	switch {
 	case wait == oldEvent:
@@ -180,7 +215,7 @@ func (c cause) delayed(wait membership.Cause) cause {
 // has postponed the entry is not modelled.
 func (k *keyAudit) restoredCause(key membership.AudienceKey) membership.Cause {
 	switch a := k.audiences[key]; {
-	case a.interrupted == 0, k.input.cause != "" && !k.input.expected[key]:
+	case a.interrupted == 0, announces(k.rules.defs[key].Definition), k.input.cause != "" && !k.input.expected[key]:
 		return ""
 	case a.interrupted != k.applied:
 		k.markInexact(map[string]bool{inexactLinger: true})

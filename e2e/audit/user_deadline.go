@@ -27,6 +27,11 @@ func (k *keyAudit) next() int64 {
 		consider(a.trueSince + int64(d.HoldFor))
 		consider(a.falseSince + int64(d.Linger))
 		consider(a.lastExit + int64(d.Cooldown))
+		consider(k.rules.bounds[key].start)
+		consider(k.rules.bounds[key].end)
+		if d.EnterDuring != nil && a.truth && !a.member {
+			k.instants(d.EnterDuring, consider)
+		}
 		if d.MaxEntries != nil && d.MaxEntries.Per == audience.PerDay {
 			consider(periodAfter(audience.PeriodDay, k.now, k.location(d.MaxEntries.Zone)))
 		}
@@ -71,8 +76,8 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 			}
 		}
 	case *audience.Held:
-		if since, known := k.heldSince[k.rules.identity[c]]; known {
-			consider(since + int64(c.For))
+		if h, known := k.holdings[k.rules.identity[c]]; known {
+			consider(h.since + int64(c.For))
 		}
 	case *audience.TimeOfDay:
 		hourInstants(k.location(c.TimeZone()), k.now, consider)

@@ -45,7 +45,8 @@ func (f *ruleSet) suspended(d *audience.Definition) bool {
 // has done that, it takes the cause of that entry's wait.
 func (k *keyAudit) followWait(a *lifecycle, d *audience.Definition) {
 	original, follows := followed(d)
-	if wait, entered := k.endedWaits[original]; follows && entered {
+	if wait, entered := k.endedWaits[original]; follows && entered && !announces(d) {
+		k.announced[d.Audience] = k.announced[original]
 		a.waitCause, a.interrupted = wait, 0
 		if k.input.expected != nil {
 			k.input.expected[d.Audience] = k.input.expected[original]

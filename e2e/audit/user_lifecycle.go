@@ -23,6 +23,7 @@ type lifecycle struct {
 	queued     bool    // a cap has blocked the next entry
 	offered    bool    // a merged id was a member; cleared by the next evaluation
 	lingers    bool    // while offered: that id's linger goes on from falseSince
+	marked     bool    // a schedule causes the next transition
 	// waitCause began the wait for the next entry; empty for the user or time.
 	waitCause membership.Cause
 	// interrupted is keyAudit.applied when an edit made the rule false for a member, -1 if that was a merged id, or 0.
@@ -57,9 +58,11 @@ func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
 
 // decide applies the lifecycle settings to the raw truth, and reports whether the key should be a member now.
 func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool {
-	mustLeave := d.OnSessionEnd == audience.ExitOnSessionEnd
+	if k.outsideSchedule(d.Audience) {
+		return false
+	}
 	if a.member || a.carried() {
-		if mustLeave && ended {
+		if ended && d.OnSessionEnd == audience.ExitOnSessionEnd {
 			return false
 		}
 		return a.truth || k.now < a.falseSince+int64(d.Linger)
@@ -68,10 +71,16 @@ func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool
 	case !a.truth,
 		k.now < a.trueSince+int64(d.HoldFor),
 		a.exited && k.now < a.lastExit+int64(d.Cooldown),
-		mustLeave && k.openSession(k.now) == nil:
+		k.lacksSession(d),
+		k.outsideHours(d):
 		return false
 	}
 	return d.MaxEntries == nil || a.entriesSince(k.periodBegin(d.MaxEntries)) < d.MaxEntries.Count
+}
+
+// lacksSession reports whether on_session_end blocks an entry now.
+func (k *keyAudit) lacksSession(d *audience.Definition) bool {
+	return d.OnSessionEnd == audience.ExitOnSessionEnd && k.openSession(k.now) == nil
 }
 
 // periodBegin is since when entries count for max_entries.

@@ -29,6 +29,7 @@ type keyAudit struct {
 	input         attribution
 	revising      bool
 	near          bool            // during nearProspect
+	unscheduled   bool            // while a prospect supposes that the scheduled transitions had not happened
 	constantsRead map[string]bool // by identity; see comparedAt
 	decidedAsUser bool            // at the latest evaluation
 	backfill      bool            // it is a replay for a change of rules, which never waits
@@ -54,7 +55,7 @@ type keyAudit struct {
 	uncertainties map[membership.AudienceKey][]uncertainty
 
 	audiences  map[membership.AudienceKey]*lifecycle
-	heldSince  map[string]int64
+	holdings   map[string]holding
 	changedAt  map[string]int64         // by identity, the ingestion time of a changed condition's change
 	backfilled map[string]list          // the initial events of new conditions, by identity
 	replayed   map[string]*entry        // by path, the latest event whose context a backfill has read
@@ -64,6 +65,10 @@ type keyAudit struct {
 
 	// endedWaits has the audiences entered in the present evaluation, each with the cause of its wait.
 	endedWaits map[membership.AudienceKey]membership.Cause
+	// scheduled has the audiences, and by identity the held conditions, with a scheduled transition in that evaluation.
+	scheduled map[string]bool
+	// announced has the announcements and their followers whose entry the input of that evaluation does not silence.
+	announced map[membership.AudienceKey]bool
 
 	claimant     *body // the event whose sender owns the entity
 	claimTrusted bool
@@ -123,7 +128,9 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		audiences:     make(map[membership.AudienceKey]*lifecycle),
 		endedWaits:    make(map[membership.AudienceKey]membership.Cause),
 		goals:         make(goals),
-		heldSince:     make(map[string]int64),
+		holdings:      make(map[string]holding),
+		scheduled:     make(map[string]bool),
+		announced:     make(map[membership.AudienceKey]bool),
 		changedAt:     make(map[string]int64),
 		backfilled:    make(map[string]list),
 		replayed:      make(map[string]*entry),
@@ -144,7 +151,7 @@ func (k *keyAudit) adopt(rules *ruleSet) {
 		}
 	}
 	unknown := func(id string) bool { _, kept := rules.origin[id]; return !kept }
-	maps.DeleteFunc(k.heldSince, func(id string, _ int64) bool { return unknown(id) })
+	maps.DeleteFunc(k.holdings, func(id string, _ holding) bool { return unknown(id) })
 	maps.DeleteFunc(k.backfilled, func(id string, _ list) bool { return unknown(id) })
 	maps.DeleteFunc(k.replayed, func(path string, _ *entry) bool { _, kept := rules.read[path]; return !kept })
 	k.markDependents()
@@ -452,9 +459,12 @@ func (k *keyAudit) deactivate(key membership.AudienceKey, version uint64) {
 		if a.truth {
 			a.interrupted = k.applied
 		}
+		k.updateMark(a, d.Definition, a.flip(false, k.now))
+		k.noteExit(key)
 		a.leave(d.Definition, k.now)
 	}
 	a.flip(false, k.now)
+	a.marked = false
 	if a.offered = false; k.wait == nil {
 		k.truth(d.When)
 	}
@@ -496,39 +506,48 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	if flipped && !truth && a.member && k.revising {
 		k.interrupt(key)
 	}
-	was, is := a.member, a.decide(d.Definition, k, why.ended != nil || why.noSession)
-	if is && !was && !a.offered && k.input.expected[key] {
-		why.word = "" // as if the time had passed
-	}
-	carried, wait := a.carried(), a.waitCause
-	if a.offered {
-		wait = ""
-	} else if is && !was && wait == "" {
-		wait = k.restoredCause(key)
-	}
-	a.offered = false
-	sent := !carried && why.delayed(wait).triggers()
-	if is && !was && !carried {
-		is = k.passCaps(a, d.Definition, sent)
-	}
-	a.queued = a.queued && !carried
-	if is && truth {
-		a.interrupted = 0
-	}
-	switch {
-	case is && !was:
-		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition, sent)
-		if a.member = true; !carried {
-			a.enter(d.Definition, k.now, sent)
+	k.updateMark(a, d.Definition, flipped)
+	switch is := a.decide(d.Definition, k, why.ended != nil || why.noSession); {
+	case is && a.member:
+		k.move(key, why, flipped)
+	case is:
+		k.admit(key, why, flipped)
+	case a.member:
+		if k.noteExit(key) {
+			why = why.delayed(membership.CauseRuleChanged)
 		}
-		k.emit(key, a, membership.Entered, d.Version, why.delayed(wait), flipped)
-		k.endedWaits[key] = wait
-	case was && !is:
 		k.emit(key, a, membership.Exited, d.Version, why, flipped)
 		a.leave(d.Definition, k.now)
-	case is:
-		k.move(key, why, flipped)
+	case a.offered:
+		k.noteExit(key)
 	}
+	if a.member && truth {
+		a.interrupted = 0
+	}
+	a.queued = a.queued && !a.carried()
+	a.marked = a.marked && a.member != truth
+	a.offered = false
+}
+
+// admit makes an entry that the audience's own settings allow, unless a cap blocks it.
+func (k *keyAudit) admit(key membership.AudienceKey, why cause, flipped bool) {
+	a, d := k.audiences[key], k.rules.defs[key]
+	var wait membership.Cause
+	sent := false
+	if !a.carried() {
+		why, wait = k.entryCause(a, d.Definition, why)
+		sent = why.triggers()
+		if !k.passCaps(a, d.Definition, sent) {
+			return
+		}
+		if k.schedulesEntry(a, d.Definition) {
+			k.scheduled[string(key)] = true
+		}
+		a.enter(d.Definition, k.now, sent)
+	}
+	a.member, a.shadow, a.withheld = true, d.Status == audience.Shadow, k.withholds(a, d.Definition, sent)
+	k.emit(key, a, membership.Entered, d.Version, why, flipped)
+	k.endedWaits[key] = wait
 }
 
 // emit records a transition at the next position.

@@ -191,25 +191,25 @@ func (a *Audiences) backfill(d *audience.Definition) {
 	}
 }
 
-func (a *Audiences) lifecycle(d *audience.Definition) {
-	d.HoldFor, d.Linger, d.Cooldown, d.MaxEntries, d.OnSessionEnd = 0, 0, 0, nil, audience.KeepOnSessionEnd
-	if a.chance(20) {
-		d.HoldFor = a.duration()
+func (d *generator) lifecycle(def *audience.Definition) {
+	def.HoldFor, def.Linger, def.Cooldown, def.MaxEntries, def.OnSessionEnd = 0, 0, 0, nil, audience.KeepOnSessionEnd
+	if d.chance(20) {
+		def.HoldFor = d.duration()
 	}
-	if a.chance(25) {
-		d.Linger = a.duration()
+	if d.chance(25) {
+		def.Linger = d.duration()
 	}
-	if a.chance(20) {
-		d.Cooldown = a.duration()
+	if d.chance(20) {
+		def.Cooldown = d.duration()
 	}
-	if a.chance(20) {
-		d.MaxEntries = &audience.MaxEntries{Count: 1 + a.IntN(2), Per: pick(a.Source, audience.PerSession, audience.PerDay, audience.PerLifetime)}
-		if d.MaxEntries.Per == audience.PerDay {
-			d.MaxEntries.Zone = a.timeZone()
+	if d.chance(20) {
+		def.MaxEntries = &audience.MaxEntries{Count: 1 + d.IntN(2), Per: pick(d.Source, audience.PerSession, audience.PerDay, audience.PerLifetime)}
+		if def.MaxEntries.Per == audience.PerDay {
+			def.MaxEntries.Zone = d.timeZone()
 		}
 	}
-	if a.chance(20) {
-		d.OnSessionEnd = audience.ExitOnSessionEnd
+	if d.chance(20) {
+		def.OnSessionEnd = audience.ExitOnSessionEnd
 	}
 }
 

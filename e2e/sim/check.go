@@ -85,6 +85,7 @@ func (w *world) verify(r *Report) error {
 		r.Differences = append(r.Differences, audit.CompareRejected(verdict.Rejected, rejected)...)
 	}
 	r.Differences = append(r.Differences, w.checkMemberships()...)
+	r.Differences = append(r.Differences, w.checkSale(slices.Concat(stored...))...)
 	if w.cfg.SignIns {
 		r.Differences = slices.Concat(r.Differences, w.checkTransfers(threads), w.checkRemoteBackfills(threads), w.checkLedger())
 	}

@@ -24,6 +24,8 @@ type Config struct {
 	Addresses bool
 	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
+	// Timing adds schedules, announcements and enter_during, which otherwise only some seeds have.
+	Timing bool
 	// SmallEdits adds many rule changes that affect few users.
 	SmallEdits bool
 	// Blank draws audiences and traffic that leave many anonymous visitors blank.
@@ -38,6 +40,15 @@ type Config struct {
 	Upgrade Upgrade
 	Trace   bool
 }
+
+// hasTiming reports whether the run has schedules. Their sale would leave no visitor blank.
+func (c *Config) hasTiming() bool { return c.Timing || (c.Seed%7 == 0 && !c.Blank) }
+
+// The random stream of schedules, and for how many milliseconds after its revision a run's date may be.
+const (
+	timingStream = 97
+	timingSpan   = 4 * 60 * 60 * 1000
+)
 
 // Loss selects the data that a run loses, once.
 type Loss uint8

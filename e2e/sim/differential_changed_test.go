@@ -3,7 +3,13 @@ package sim
 import (
 	"testing"
 
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // The logs have late, public and imported traits, consents, merges, entities and edits, in one partition and in several.
@@ -35,6 +41,36 @@ func TestDifferentialChanged(t *testing.T) {
 	t.Logf("%d cases, %d transitions", last-first, seen.transitions)
 	if got := seen.kinds["changed"]; *caseFlag < 0 && got < int(last-first)/2 {
 		t.Errorf("%d of %d cases had a transition of a rule with changed, want half", got, last-first)
+	}
+}
+
+func TestLoneTimezoneIsJudgedByTheLevel(t *testing.T) {
+	t.Parallel()
+	defs, err := rules.Parse("rules.yaml", []byte(`
+audience: news
+when: {any: [{changed: plan, from: {exists: false}, within: 1d}, {changed: timezone, within: 1d}]}`))
+	testutil.Must(t, err)
+	for _, tc := range []struct {
+		level       level.Level
+		first, then string
+		entries     int
+	}{
+		{level.Base, `"timezone":"UTC"`, `"plan":"pro"`, 1},
+		{level.Newest, `"timezone":"UTC"`, `"plan":"pro"`, 0},
+		{level.Newest, `"timezone":null`, `"plan":"pro"`, 0},
+		{level.Newest, `"timezone":"UTC","age":null`, `"plan":"pro"`, 1},
+		{level.Newest, `"timezone":"UTC"`, `"timezone":"Asia/Tokyo"`, 1},
+	} {
+		source, c := generate.New(1, 1), newFinalizedCase(winter)
+		c.levels[1] = tc.level
+		c.change(source, 1, []audience.Versioned{{Definition: defs[0], Version: 1}})
+		for _, traits := range []string{tc.first, tc.then} {
+			c.add(source, audit.Message{Kind: subject.KindTraits, Payload: []byte(`{"userId":"ann","traits":{` + traits + `}}`)})
+		}
+		diffs, verdict, err := c.compare(1)
+		if err != nil || len(diffs) > 0 || len(verdict.Transitions) != tc.entries {
+			t.Errorf("%+v: got %d entries and error %v\n%s", tc, len(verdict.Transitions), err, lines(diffs))
+		}
 	}
 }
 

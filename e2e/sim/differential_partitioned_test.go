@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"testing"
 
@@ -69,16 +70,18 @@ func TestDifferentialApart(t *testing.T) {
 type partitionedResult struct {
 	diffs           []audit.Difference
 	stored, certain int // transitions
+	drivers         [partitions]*driver
 }
 
 // newPartitioned returns the case's partitions, with empty logs.
 func (c *differentialCase) newPartitioned(seed uint64) (*partitioned, error) {
 	a := &partitioned{seed: seed}
+	sets, err := compileAll(c.revisions)
+	if err != nil {
+		return nil, err
+	}
 	for p := range partitions {
-		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
-		if err != nil {
-			return nil, err
-		}
+		d := newDriverOf(nil, session.Config{NoActivity: generate.NoActivity()}, maps.Clone(sets))
 		c.configure(d)
 		d.partition, d.logged = p, true
 		a.reads[p] = d
@@ -230,7 +233,7 @@ func (a *partitioned) compare(c *differentialCase) (partitionedResult, error) {
 	if err != nil {
 		return partitionedResult{}, err
 	}
-	v := partitionedResult{diffs: verdicts[0].Transfers}
+	v := partitionedResult{diffs: verdicts[0].Transfers, drivers: a.reads}
 	for p := range partitions {
 		certain, kept := verdicts[p].Certain(a.reads[p].transitions)
 		v.diffs = append(v.diffs, audit.Compare(certain, kept)...)

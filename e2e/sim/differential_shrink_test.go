@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -12,10 +13,12 @@ import (
 func (c *differentialCase) shrunk(fails func(*differentialCase) bool) *differentialCase {
 	for smaller := true; smaller; {
 		smaller = false
-		for _, other := range c.smaller() {
-			if fails(other) {
-				c, smaller = other, true
-				break
+		others := c.smaller()
+		for i := 0; i < len(others); i++ {
+			if fails(others[i]) {
+				c, smaller = others[i], true
+				others = c.smaller()
+				i-- // another candidate has taken its place
 			}
 		}
 	}
@@ -25,6 +28,10 @@ func (c *differentialCase) shrunk(fails func(*differentialCase) bool) *different
 // smaller returns the cases that have one element less.
 func (c *differentialCase) smaller() []*differentialCase {
 	var out []*differentialCase
+	all := c.audiences()
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		out = append(out, c.without(key))
+	}
 	for i := range c.log {
 		if c.applied[c.log[i].Seq] != 1 && i < len(c.log)-1 {
 			other := *c
@@ -32,8 +39,10 @@ func (c *differentialCase) smaller() []*differentialCase {
 			out = append(out, &other)
 		}
 	}
-	for key, d := range c.audiences() {
-		out = append(out, c.without(key))
+	for key, d := range all {
+		if !d.IsAudience() {
+			continue
+		}
 		for _, change := range simpler(d) {
 			out = append(out, c.rewrite(func(d *audience.Definition) {
 				if d.Audience == key {
@@ -58,6 +67,10 @@ func (c *differentialCase) audiences() map[membership.AudienceKey]*audience.Defi
 // without returns the case without an audience. References to it become true.
 func (c *differentialCase) without(key membership.AudienceKey) *differentialCase {
 	other := c.rewrite(func(d *audience.Definition) {
+		if d.Cap != nil {
+			listed := func(a audience.CappedAudience) bool { return a.Audience == key }
+			d.Cap = &audience.Cap{Audiences: slices.DeleteFunc(slices.Clone(d.Cap.Audiences), listed)}
+		}
 		d.When = rewritten(d.When, func(c audience.Condition) audience.Condition {
 			if m, is := c.(*audience.Membership); is && m.Audience == key {
 				return &audience.Bucket{Percent: 100}
@@ -82,7 +95,9 @@ func simpler(d *audience.Definition) []func(*audience.Definition) {
 	lighter(d.HoldFor > 0, func(d *audience.Definition) { d.HoldFor = 0 })
 	lighter(d.Linger > 0, func(d *audience.Definition) { d.Linger = 0 })
 	lighter(d.Cooldown > 0, func(d *audience.Definition) { d.Cooldown = 0 })
-	lighter(d.MaxEntries != nil, func(d *audience.Definition) { d.MaxEntries = nil })
+	lighter(d.MaxEntries != nil && d.Schedule == nil, func(d *audience.Definition) { d.MaxEntries, d.Schedule = nil, nil })
+	lighter(d.Schedule != nil, func(d *audience.Definition) { d.Schedule = nil })
+	lighter(d.EnterDuring != nil, func(d *audience.Definition) { d.EnterDuring = nil })
 	lighter(d.OnSessionEnd != 0, func(d *audience.Definition) { d.OnSessionEnd = 0 })
 	lighter(d.Backfill > 0, func(d *audience.Definition) { d.Backfill = 0 })
 	lighter(d.Status != audience.Active, func(d *audience.Definition) { d.Status = audience.Active })

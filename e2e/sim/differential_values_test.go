@@ -54,7 +54,10 @@ func TestDifferentialValues(t *testing.T) {
 			t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		}
 		if len(diffs) > 0 && *caseFlag >= 0 {
-			t.Log(c)
+			t.Log(c.shrunk(func(c *differentialCase) bool {
+				diffs, _, err := c.compare(seed)
+				return err == nil && len(diffs) > 0
+			}))
 		}
 	}
 	t.Logf("%d cases; fields compared, by cause: %v; transitions of formula conditions: %v", last-first, fields, formulas)

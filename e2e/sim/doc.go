@@ -14,6 +14,7 @@
 //	go test ./e2e/sim -run TestSimulation -seeds 10000 -timeout 3h
 //	go test ./e2e/sim -run TestSimulation -seed 307 -v     # one seed, traced
 //	go test ./e2e/sim -run TestSignIns -links 5000         # identity merges
+//	go test ./e2e/sim -run TestSignIns -timing             # schedules in every seed
 //	go test ./e2e/sim -run TestEntities -entities 5000     # copies, owners and their erasure
 //	go test ./e2e/sim -run TestBlankVisitors -seeds 1000   # early expiry, in 300 runs
 //	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
@@ -37,6 +38,10 @@
 //
 // TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their
 // snapshots.
+//
+// Each seventh seed also has schedules, announcements and enter_during, unless it has blank visitors or begins at the
+// previous level. Beside the auditor, check_timing.go then checks that a sale's start and end cause no live
+// transition, and that no key is announced to twice.
 //
 // TestLosses removes a stream's tail and checks the guarantees that remain.
 //

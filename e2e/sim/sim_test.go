@@ -26,6 +26,7 @@ var (
 	firstFlag  = flag.Uint64("first", 1, "the first of the seeds")
 	linksFlag  = flag.Int("links", linksDefault, "seeds of TestSignIns")
 	lossesFlag = flag.Int("losses", 30, "seeds of TestLosses, for each loss")
+	timingFlag = flag.Bool("timing", false, "give every seed schedules and enter_during, instead of each seventh")
 	seedFlag   = flag.Int64("seed", -1, "run only this seed; with -v it is traced")
 )
 
@@ -44,7 +45,7 @@ func runSeeds(first, n uint64, cfg Config) []run {
 		workers.Go(func() {
 			for i := range next {
 				c := cfg
-				c.Seed = first + i
+				c.Seed, c.Timing = first+i, *timingFlag
 				out[i] = run{seed: c.Seed, report: guarded(c)}
 			}
 		})
@@ -95,6 +96,7 @@ func TestSimulation(t *testing.T) {
 	t.Log("conditions:\n" + table(kinds))
 	if n >= seedsDefault {
 		checkCovered(t, "fault", faults, faultKinds())
+		checkCovered(t, "result", faults, saleKinds())
 	}
 	if n >= kindsMin {
 		checkCovered(t, "condition", kinds, conditionKinds())
@@ -235,6 +237,7 @@ func TestSignIns(t *testing.T) {
 			"signed in amid a change of rules", "recalled ahead of a change", "stop ahead of a change", "enrollment judged by the auditor",
 			"user flagged by an overdue merge",
 		})
+		checkCovered(t, "result", faults, saleKinds())
 	}
 }
 

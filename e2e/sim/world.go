@@ -24,6 +24,7 @@ type world struct {
 	measurements *generate.Measurements // likewise
 	caps         *generate.Caps         // likewise
 	entities     *generate.Entities     // likewise
+	timings      *generate.Timings      // likewise
 	bus          *memory.Bus
 
 	now     int64 // true time, Unix nanoseconds
@@ -146,6 +147,9 @@ func newWorld(cfg Config) *world {
 		w.entities = w.newSource(59).Entities(begin, w.values == nil && cfg.Seed%3 == 0)
 		w.traffic.Entities = w.entities
 	}
+	if cfg.hasTiming() {
+		w.timings = w.newSource(timingStream).Timings(timingSpan)
+	}
 	_, defs := w.audiences.Grow(w.initialAudiences())
 	w.define(defs)
 	for id := range nodes {
@@ -172,6 +176,9 @@ func (w *world) define(defs []audience.Versioned) {
 	}
 	if w.entities != nil {
 		defs = w.entities.Extend(uint64(len(w.bus.Definitions())+1), defs)
+	}
+	if w.timings != nil {
+		defs = w.timings.Extend(w.newestRevision()+1, defs, w.milli(), nil)
 	}
 	if w.cfg.Addresses {
 		defs = withConsent(defs)

@@ -146,6 +146,14 @@ func describe(v audience.Versioned) string {
 		text += fmt.Sprintf(" max_entries %d %s in %s", d.MaxEntries.Count, d.MaxEntries.Period(), d.MaxEntries.Zone)
 		text += fmt.Sprintf(" new_entries_only %t", d.MaxEntries.NewEntriesOnly)
 	}
+	if d.Schedule != nil {
+		start, end := d.Schedule.Bounds()
+		text += fmt.Sprintf(" schedule %d to %d announce %t", start, end, d.Schedule.Announce)
+	}
+	if d.EnterDuring != nil {
+		text += fmt.Sprintf(" enter_during %s", d.EnterDuring.HoursJSON())
+	}
+	text += fmt.Sprintf(" follow %t backfill %s", d.Follow, d.Backfill)
 	for _, field := range d.Carry {
 		text += fmt.Sprintf(" carry %s trusted_only %t %s", field.Name, field.TrustedOnly, audience.CanonicalCondition(field.Value))
 	}

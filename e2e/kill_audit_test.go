@@ -47,6 +47,7 @@ func (k *killing) audit() *stored.Report {
 	t.Logf("%d messages, %d transitions stored, %d of them by time alone, %d by signing in; the auditor is not certain of %d",
 		report.Messages, report.Transitions, report.ByTime, report.Merged, report.Uncertain)
 	t.Logf("%d copies, %d transitions of entities, %d of them by an edit", report.Copies, report.OfEntities, report.EntitiesEdited)
+	t.Logf("%d silent transitions by a deadline", report.Silent)
 	t.Log(report)
 	auditErased(t, conn, plan.partitions)
 	if len(report.Shown) > 0 {

@@ -43,7 +43,8 @@ func TestKillMixed(t *testing.T) {
 	}
 }
 
-// withFirstTraits adds trait updates for the users and orders of madeUpShop. Half are marked as a sync's new rows.
+// withFirstTraits adds trait updates for the users and orders of madeUpShop. Half are marked as a sync's new rows,
+// and a quarter follow a lone timezone.
 func withFirstTraits(events []template) (all []template) {
 	const every = 5
 	for i, event := range events {
@@ -59,6 +60,11 @@ func withFirstTraits(events []template) (all []template) {
 		fields := map[string]any{"userId": key, "traits": map[string]any{trait: "gold"}}
 		if n%2 == 0 {
 			fields["initial"] = []string{trait}
+		}
+		if n%4 == 1 {
+			zone := mark(map[string]any{"userId": key, "traits": map[string]any{"timezone": "Asia/Tokyo"}})
+			zone.isUpdate = true
+			all = append(all, zone)
 		}
 		update := mark(fields)
 		update.isUpdate = true

@@ -67,7 +67,9 @@ func newKillPlan(events int, seed uint64) killPlan {
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
-	newKilling(t, plan, killShopEvents(t, plan)).run()
+	k := newKilling(t, plan, killShopEvents(t, plan))
+	k.moreRules = killSale()
+	k.run()
 }
 
 func newKilling(t *testing.T, plan killPlan, base []template) *killing {
@@ -169,6 +171,21 @@ const killAddition = `
 ---
 {audience: backfilled, when: {event: "Product *", count: 4, within: lifetime}}
 `
+
+// killSale returns a sale and its announcement, which start amid the kills. They end before the sessions and then
+// awaitQuiet can, so that no deadline is due while the node stops.
+func killSale() string {
+	after := func(d time.Duration) string { return time.Now().Add(d).Format(time.RFC3339) }
+	return fmt.Sprintf(`---
+- {audience: sale, when: {audience: buyers}, schedule: {start: %[1]q, end: %[2]q}}
+- {audience: sale-reminder, when: {audience: sale}, hold_for: 1s}
+- audience: sale-mail
+  follow: true
+  when: {audience: sale}
+  schedule: {start: %[1]q, announce: true}
+  max_entries: {count: 1, per: lifetime, new_entries_only: true}
+`, after(killIdle*2/3), after(2*killIdle))
+}
 
 // definitions returns a directory with the definitions. They are edited midway, so that the following kills
 // meet a backfill.

@@ -41,6 +41,7 @@ type Report struct {
 	Transitions int
 	ByTime      int // transitions that no message caused
 	Merged      int // transitions that an identity merge caused
+	Silent      int // transitions by a deadline that are not live, as at a schedule's start
 	Uncertain   int // transitions that the auditor is not certain of (audit.Verdict.Certain)
 	Copies      int // of events, for entities
 	// OfEntities counts the transitions of entities, and EntitiesEdited those of them that an edit caused.
@@ -152,6 +153,9 @@ func (r *Report) addPartition(p int, verdict *audit.Verdict, log []audit.Message
 	for i := range published {
 		if published[i].Cause == membership.CauseMerge {
 			r.Merged++
+		}
+		if published[i].Position.Seq == 0 && !published[i].Live() {
+			r.Silent++
 		}
 		if published[i].Scope == "" {
 			continue

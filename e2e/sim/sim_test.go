@@ -235,9 +235,8 @@ func TestSignIns(t *testing.T) {
 		checkCovered(t, "fault", faults, []string{
 			"transfer", "transfer within a partition", "transfer delayed", "transfer stored again", "mark in the ledger", "mark handed on to the right one", "key erased for good",
 			"signed in amid a change of rules", "recalled ahead of a change", "stop ahead of a change", "enrollment judged by the auditor",
-			"user flagged by an overdue merge",
+			"user flagged by an overdue merge", "sale: announced", "sale: silent echo",
 		})
-		checkCovered(t, "result", faults, saleKinds())
 	}
 }
 

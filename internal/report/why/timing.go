@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/base/dotpath"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -48,9 +49,12 @@ func (f *facts) opening(at int64) Sentence {
 func (f *facts) deferred(d *destination.Delivery) verdict {
 	v := verdict{code: Pending, detail: d.Reason}
 	due := withZone(d.DueAt.UnixMilli(), d.Zone)
+	dates := schedule.Of(f.rule, f.all, d.DueAt.UnixMilli())
 	switch {
 	case !f.now.Member: // the person has signed in, and left under the new id
 		v.code, v.text = Cancelled, say("Entered at {}, but stopped meeting the rule during the channel's quiet hours", d.At)
+	case dates.Is(schedule.Ended): // still pending, because a later end would save it
+		v.text = say("Entered at {}, but the campaign ends at {}, before the channel's quiet hours do", d.At, instant(dates.End))
 	case d.DueAt.UnixMilli() <= f.now.At:
 		v.text = say("Due since the quiet hours ended at {}, {}", due, delay(f.State))
 	case f.State == destination.StatePaused:

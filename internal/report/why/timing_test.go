@@ -77,3 +77,18 @@ func TestDeferredMessageNamesItsMorning(t *testing.T) {
 		}
 	}
 }
+
+func TestDeferredMessageIsNotPromisedAfterTheSchedulesEnd(t *testing.T) {
+	t.Parallel()
+	for end, want := range map[string]string{
+		"14:00": "pending: Entered at 13:15, but the campaign ends at 14:00, before the channel's quiet hours do.",
+		"14:01": "pending: Entered at 13:15; the message waits until the channel's quiet hours end at 14:00 (09:00 in America/New_York).",
+	} {
+		f := play(t, reminder+", schedule: {end: 2026-03-02T"+end+"}", "13:00 Checkout", clock("13:30").UnixMilli())
+		f.entries[0].Outcome = destination.OutcomePending
+		f.entries[0].DueAt, f.entries[0].Zone = clock("14:00"), "America/New_York"
+		if got := sentence(f); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -52,6 +52,11 @@ func (t *timingReview) reviewHours() {
 		if affected && (advice == hoursCopy || advice == hoursShared) {
 			t.checkEntryHours(r, d, hours)
 		}
+		if affected && advice == hoursShort && d.EnterDuring == nil && d.Linger == 0 { // enter_during has its own warning
+			t.warnf(d, "lengthen the rule's window, unless the message is useless by then",
+				"destination %s: the rule of %s can end before morning, which cancels a message that waits for the hours of channel %s",
+				r.Name, d.Audience, r.Channel)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(moved)) {
 		t.warnings = append(t.warnings, audience.Diagnostic{

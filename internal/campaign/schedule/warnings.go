@@ -22,7 +22,7 @@ func Warnings(d *audience.Definition, all Definitions, idle audience.Millis) aud
 	c.checkEntityZone()
 	c.checkDates()
 	if hours := d.EnterDuring; hours != nil && EndsBeforeMorning(d, hours, all, idle) {
-		c.warnf(hours.Place, "lengthen the rule's window; or remove enter_during, and use the channel's send_during with a linger that outlasts the night",
+		c.warnf(hours.Place, "lengthen the rule's window, so that it outlasts any wait and the night",
 			"the rule of %s can end before morning: whoever qualifies while enter_during is closed, for up to %s, may never enter",
 			d.Audience, millis(hours.Hours().LongestClosed()))
 	}

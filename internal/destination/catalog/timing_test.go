@@ -194,7 +194,8 @@ func TestChangeOfAChannelsHoursAdvisesEachCampaign(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	review := r.review(channelWith("send_during: {hour: {gte: 8, lt: 20}}"), "copied still has the former hours", "limited limits its entries")
+	review := r.review(channelWith("send_during: {hour: {gte: 8, lt: 20}}"),
+		"brief can end before morning", "copied still has the former hours", "limited limits its entries")
 	wantAdvice(review, "brief short, copied copy, limited copy, noon own, orders entity, read shared")
 	if got := review.Warnings.Error(); !strings.Contains(got, "the campaigns brief, copied, limited, noon, orders, read") {
 		t.Errorf("got %s, want a note with the campaigns", got)
@@ -202,6 +203,7 @@ func TestChangeOfAChannelsHoursAdvisesEachCampaign(t *testing.T) {
 	wantAdvice(r.review(channelWith("rate: 1/s"), "copied still has"), "brief same, copied copy, limited same, noon own, orders entity, read same")
 	wantAdvice(r.review(mailCampaign("limited", vipRule+", "+onlyOnce)), "limited copy")
 	wantAdvice(r.review(mailCampaign("new", "follow: true, when: {audience: brief}, enter_during: "+nineToNine), "before morning"), "new short")
+	r.review(mailCampaign("new", "when: {event: Searched, within: 2h}, linger: 12h"))
 	r.review("{audience: new, when: {event: Searched}, enter_during: " + nineToNine + "}") // the file's own check has warned
 }
 

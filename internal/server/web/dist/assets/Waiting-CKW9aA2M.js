@@ -1,3 +1,0 @@
-import{At as e,Ct as t,Jt as n,L as r,N as i,Ot as a,T as o,Ut as s,Wt as c,a as l,at as u,jt as d,kt as f,qt as p,rt as m,st as h}from"./preload-helper-2Nzt6Js-.js";var g=h(`<p> </p> <label class="check"><input type="checkbox"/>Skip the messages that are due so far</label>`,1);function _(h,_){c(_,!0);let v=o(_,`skip`,15);var y=g(),b=f(y),x=e(b),S=d(b,2),C=a(S);r(C),p(),n(S),t(e=>m(x,`${e??``}
-  One that has waited longer than ${_.limit??``} is skipped. So is one for a person who has stopped matching the rule, or whom the
-  channel may no longer reach.`),[()=>_.pending?`Up to ${l(_.pending,`message`)} ${_.pending===1?`is`:`are`} waiting.`:`No message is waiting.`]),i(C,v),u(h,y),s()}export{_ as t};

@@ -1,1 +1,0 @@
-import{P as e}from"./console-oPQyPN9h.js";async function t(t){let n=await e(`GET`,`definitions?after=${t}:&limit=100`),r=t=>e(`GET`,`definitions/${encodeURIComponent(t)}`);return(await Promise.all(n.definitions.filter(e=>e.kind===t).map(e=>r(e.key)))).map(e=>e.definition)}export{t};

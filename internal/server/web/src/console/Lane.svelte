@@ -197,6 +197,8 @@
     }
     .name span {
       flex: none;
+      max-width: 65%;
+      text-align: right;
     }
     .name .next {
       position: static;

@@ -216,7 +216,7 @@
     margin-left: -18px;
   }
   .frame.to {
-    margin-left: -6px;
+    margin-left: -8px;
   }
   .frame.from::before,
   .frame.to::before {
@@ -229,6 +229,6 @@
     background: var(--ink);
   }
   .frame.to::before {
-    margin-left: 3px;
+    margin-left: 5px;
   }
 </style>

@@ -107,7 +107,10 @@
   const original = new Original(() => definition)
   const complete = $derived(!!original.rule?.when && !sentence(draft.doc).some((l) => l.parts.some(isBlank)))
   const announces = $derived(mode === 'announce')
-  const datesProblem = $derived(mode === 'always' ? '' : launchProblem(dates, live.now))
+  const datesProblem = $derived.by(() => {
+    if (mode === 'always') return ''
+    return live.hasTiming ? launchProblem(dates, live.now) : 'This campaign needs dates, which are not available yet.'
+  })
   const datedText = $derived(mode === 'always' ? draft.text : set(draft.text, ['schedule'], dates))
   const carried = $derived(Object.keys(plain(draft.doc, ['carry']) ?? {}))
   const named = $derived(placeholders(draft.text))
@@ -355,7 +358,7 @@
           {#each catalog.names('event') as event (event)}<option>{event}</option>{/each}
         </datalist>
       </section>
-      {#if complete}<Reach {channel} {draft} {announces} bind:reached />{/if}
+      {#if complete}<Reach {channel} {draft} {mode} bind:reached />{/if}
       {#if entity}
         <div class="card panel">
           <p>

@@ -8,21 +8,24 @@
   import { type Mapping, plain } from '../rule/text'
   import { zoneText } from '../timing/zone'
   import { count, number } from '../words'
+  import type { Mode } from './dates'
   import { entering, previews, recipientsOf, sum } from './reach'
   import { followedKey } from './schedule'
 
   interface Props {
     channel: Channel
     draft: Draft
-    announces: boolean
+    mode: Mode
     /** Receives the number of an announcement's recipients. */
     reached?: number
   }
 
   /** Counts whom a channel can reach, by previewing audiences that are never stored. */
-  let { channel, draft, announces, reached = $bindable() }: Props = $props()
+  let { channel, draft, mode, reached = $bindable() }: Props = $props()
 
   const counted = new Latest<Forecast[]>()
+  const announces = $derived(mode === 'announce')
+  const period = $derived(mode === 'dated' ? 'between the dates' : 'after the launch')
   const definition = $derived(plain(draft.doc, []) as Mapping)
   /** The members of an existing audience show what share of later ones can be reached. A new rule often has none. */
   const ofMembers = $derived(!draft.scope && (announces || !!followedKey(definition)))
@@ -108,9 +111,9 @@
     {#if announces}
       Each {noun(draft.scope)} that matches between the start and the end causes one message.
     {:else if draft.scope}
-      Each {noun(draft.scope)} that starts to match after the launch sends a message to its owner, if they can be reached.
+      Each {noun(draft.scope)} that starts to match {period} sends a message to its owner, if they can be reached.
     {:else}
-      Only people who {ofMembers ? 'enter the audience' : 'start to match'} after the launch get the message.
+      Only people who {ofMembers ? 'enter the audience' : 'start to match'} {period} get the message.
     {/if}
     {#if channel.limit}Anybody who is at the channel's limit then is skipped.{/if}
   </p>

@@ -45,7 +45,9 @@ export function announcementProblem(dates: Dates, now: number, stored: Dates = {
 /** Says why a new campaign cannot have some dates, or returns ''. */
 export function launchProblem(dates: Dates, now: number): string {
   if (!dates.start && !dates.end) return 'Choose a start or an end.'
-  if ((endOf(dates) ?? Infinity) <= now) return 'The end has passed.'
+  const end = endOf(dates) ?? Infinity
+  if (end <= now) return 'The end has passed.'
+  if (end <= (startOf(dates) ?? 0)) return 'Choose an end after the start.'
   return announcementProblem(dates, now)
 }
 

@@ -27,8 +27,10 @@ function refuseOverwrites({ items }: Result) {
   }
 }
 
-export const adviceFor = (result: Pick<Result, 'campaignHours'> | undefined, key: string): HoursAdvice['advice'] | undefined =>
-  result?.campaignHours?.find((c) => c.audience === key)?.advice
+export const adviceFor = (
+  result: Pick<Result, 'campaignHours'> | undefined,
+  key: string,
+): HoursAdvice['advice'] | undefined => result?.campaignHours?.find((c) => c.audience === key)?.advice
 
 /** Plans the launch of the campaign `key`. It takes `withHours`, whose audience has the channel's, if the node advises that. */
 export async function planLaunch(key: string, text: string, withHours: string, signal?: AbortSignal): Promise<Plan> {

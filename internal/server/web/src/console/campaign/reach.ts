@@ -30,10 +30,10 @@ export function recipientsOf(all: Forecast[], key: string): { people: number; wi
   return { people: sum(parts, (r) => r.people), withoutZone: sum(parts, (r) => r.withoutZone), zone: parts[0]?.zone }
 }
 
-/** Warns of each destination that cannot send so many messages in time. */
+/** Warns of each destination that cannot send so many messages in time, if all recipients share one zone. */
 export const shortfalls = ({ senders }: Announcement, recipients: number): string[] =>
   senders.flatMap(({ destination, capacity = Infinity }) =>
     capacity < recipients
-      ? `At its rate and in its hours, ${destination} reaches only about ${number(capacity)} of ${people(recipients)} in time. Choose a later end, or ask an administrator for a higher rate limit.`
+      ? `At its rate and in its hours, ${destination} may reach as few as ${number(capacity)} of ${people(recipients)} in time. Choose a later end, or ask an administrator for a higher rate limit.`
       : [],
   )

@@ -6,6 +6,7 @@
   import type { Announcement } from '../campaign/dates'
   import MessageEdits from '../campaign/MessageEdits.svelte'
   import type { MessageDrafts } from '../campaign/messages.svelte'
+  import { destination } from '../destinations/words'
   import { drafts } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
@@ -245,7 +246,7 @@
   {#if draft.stored.version}<Versions {key} {draft} />{/if}
 </div>
 
-{#each troubles as t (t)}<p class="trouble" role="alert">{t}</p>{/each}
+{#each troubles as t (t)}<p class="trouble" role="alert" style:white-space="pre-line">{t}</p>{/each}
 {#if rescoped}<p class="trouble" role="status">All current members exit when this becomes an audience of {nouns(draft.scope)}.</p>{/if}
 {#if said}<p class="said" role="status">{said}</p>{/if}
 {#if draft.theirs !== undefined}
@@ -300,6 +301,7 @@
     {:else}<p>{row?.size ? `${people(row.size)} will exit immediately, also in connected tools.` : 'This audience has no members.'}</p>{/if}
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
     {#if row?.is.schedule?.announce}<p>Usher forgets who has had this announcement. If you launch it again, they get it again.</p>{/if}
+    {#each messages.all as { stored } (stored.name)}<p>First delete its message, in the <a class="link" href={destination(stored.name)}>delivery log of {stored.name}</a>.</p>{/each}
     <Discards {key} />
   </Ask>
 {:else if asks === 'announce'}

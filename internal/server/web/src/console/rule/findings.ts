@@ -33,6 +33,8 @@ const rewordings: [RegExp, string][] = [
   [/^numbers are IEEE.*/, 'this number is too long to compare exactly'],
   [/usher lift reports(.*\nadd one now), as in .*\}/, 'the lift report shows$1 under “Add a setting”'],
   [/anybody with a public key.* reads (\S+),.*/, 'a stranger could change $1 and get the messages'],
+  [/^enter_during stays closed/, 'the entry hours never begin'],
+  [/while enter_during is closed/, 'outside the entry hours'],
   [/become dead letters/, 'fail'],
   [/\b(?:map|data)\.([\w.]*\w)(?=.*\n(?:add|remove|carry) )/g, '“$1”'],
   [/^add (mode: trigger|on_exit).*/m, 'choose the mode Trigger'],

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/campaign"
@@ -229,5 +231,37 @@ func TestDoctorReportsDroppedDeferrals(t *testing.T) {
 		if got := a.Examine(n.Context()); len(got) != before+1 || !strings.Contains(got[before].Remedy, "enter_during") {
 			n.Errorf("got %+v, want one further finding, which advises enter_during", got)
 		}
+	})
+}
+
+// signIn stores the exit of a guest who merges into a user.
+func (n *night) signIn(guest, user string) {
+	n.Helper()
+	to := subject.Transition("cart", subject.Token(guest))
+	entry, err := streamReader(n.nc)(n.Context(), query{Last: to})
+	testutil.Must(n, err)
+	const exit = `{"type":"exited","audience":"cart","version":1,"key":%q,"n":2,"position":"1-2-0","at":%q,"cause":"merge","mergedWith":%q}`
+	body := fmt.Appendf(nil, exit, guest, time.Now().Format(time.RFC3339Nano), user)
+	_, err = n.js.Publish(n.Context(), to, body, jetstream.WithExpectLastSequencePerSubject(entry.seq))
+	testutil.Must(n, err)
+}
+
+func TestSignInCancelsADeferredMessageOnlyIfTheGuestHadIt(t *testing.T) {
+	simulateNight(t, func(n *night) {
+		n.setChannel("send_during: {hour: 0}")
+		a := n.start("a")
+		n.toggle("laptop")
+		n.wantSent(3*time.Second, "laptop")
+		n.setChannel("send_during: {hour: {gte: 1}}")
+		pass(5 * time.Second)
+		n.toggle("ann", "bob", "phone")
+		n.wantSent(3 * time.Second)
+
+		n.signIn("laptop", "ann")
+		n.signIn("phone", "bob")
+		n.wantSent(3 * time.Second)
+		b := n.replace(a, time.Hour)
+		n.wantSent(10*time.Second, "bob")
+		n.wantOutcome(b, "ann", "skipped merged")
 	})
 }

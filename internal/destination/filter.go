@@ -271,6 +271,9 @@ func (f *filter) successor(ctx context.Context, r *record) (next *record, err er
 
 // trigger sends an entry if its membership still lasts. It returns errBehind while that may be about to change.
 func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
+	if f.mayCancelDeferred(d.record) {
+		return verdict{skip: skipIgnored}, f.cancelDeferred(ctx, d.record)
+	}
 	if d.initial { // the destination was a mirror with from: members
 		return verdict{skip: SkipRuleChanged}, nil
 	}

@@ -105,10 +105,7 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 // or consent. On a channel it closes the guest's entry and uses its ID, because an attempt may have preceded the skip.
 func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (verdict, error) {
 	send, merged := verdict{send: d.record}, verdict{skip: SkipMerged}
-	original, err := f.read(ctx, query{Seq: exit.predecessor})
-	for original != nil && original.Cause == usher.CauseChanged {
-		original, err = f.read(ctx, query{Seq: original.predecessor})
-	}
+	original, err := f.beforeChanges(ctx, query{Seq: exit.predecessor})
 	switch {
 	case err != nil || original == nil && !f.cfg.KnownOnly:
 		return merged, err
@@ -141,6 +138,52 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 		return verdict{skip: skip}, nil
 	}
 	return send, nil
+}
+
+// beforeChanges reads a transition. If that only gave a carried field a new value, it returns the membership's first entry.
+func (f *filter) beforeChanges(ctx context.Context, q query) (*record, error) {
+	r, err := f.read(ctx, q)
+	for r != nil && r.Cause == usher.CauseChanged {
+		r, err = f.read(ctx, query{Seq: r.predecessor})
+	}
+	return r, err
+}
+
+// mayCancelDeferred reports whether a transition is the exit of a sign-in, on a channel with hours.
+func (f *filter) mayCancelDeferred(r *record) bool {
+	hasHours := f.cfg.Policy != nil && f.cfg.Policy.Hours != nil
+	return hasHours && r.isMerge(usher.Exited) && r.predecessor != 0
+}
+
+// cancelDeferred skips a user's message that waits for the morning, if the ID that has merged into them has had it.
+//
+// For example, an announcement starts at night in the zone of Ann's account. Her laptop is a guest without a zone, and
+// gets the message at once. If she signs in there before her morning, she needs no second one.
+func (f *filter) cancelDeferred(ctx context.Context, exit *record) error {
+	token, err := subject.Encode(string(exit.MergedWith))
+	if err != nil {
+		return err
+	}
+	own, err := f.beforeChanges(ctx, query{Last: subject.Transition(string(exit.Audience), token)})
+	if err != nil || own == nil {
+		return err
+	}
+	guests, err := f.beforeChanges(ctx, query{Seq: exit.predecessor})
+	if err != nil || guests == nil {
+		return err
+	}
+	f.outcomes.flush(ctx)
+	found, err := f.outcomes.find(ctx, []*record{own, guests})
+	waiting := found[own.seq]
+	if err != nil || !waiting.isDeferred() || found[guests.seq].Outcome != OutcomeDelivered {
+		return err
+	}
+	own.deferral = waiting.Deferral
+	f.outcomes.add(outcome{delivery: &delivery{record: own}, skip: SkipMerged})
+	if !f.outcomes.sync(ctx) {
+		return errUnstored
+	}
+	return nil
 }
 
 // continuation returns the user's entry that continues a superseded entry.

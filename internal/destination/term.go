@@ -266,7 +266,7 @@ func (s *subscription) schedule(t *term, d *delivery) {
 			open.deferred.scanBy(d.arrived.UnixMilli())
 		}
 	}
-	if skip == "" {
+	if skip == "" || s.filter.mayCancelDeferred(d.record) {
 		t.scheduler.add(d)
 		return
 	}

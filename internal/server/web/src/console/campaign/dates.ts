@@ -1,7 +1,7 @@
 // The dates of a campaign, and what an announcement needs beside them.
 
 import type { Schemas } from '../api'
-import { isMapping, type Mapping } from '../rule/text'
+import type { Mapping } from '../rule/text' // only a type, because the first page must not load the YAML library
 import { type Dates, endOf, instantText, startOf, wallTime } from '../timing/dates'
 
 /** A campaign always runs, runs between dates, or also sends to those who match at its start. */
@@ -17,7 +17,7 @@ export type Period = Pick<Schemas['ScheduleStatus'], 'start' | 'end' | 'tz'>
 const leadMin = 5 * 60_000
 const hour = 3_600_000
 
-export const datesOf = (definition: Mapping): Dates => (isMapping(definition.schedule) ? definition.schedule : {})
+export const datesOf = ({ schedule }: Mapping): Dates => (schedule && typeof schedule === 'object' ? schedule : {})
 
 /** Returns a round time that leaves at least five minutes to complete the form. */
 export const suggestedStart = (now: number, zone?: string): string =>

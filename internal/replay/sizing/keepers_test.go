@@ -126,10 +126,15 @@ func TestKeepersAgreeWithTheEngineOnTheRecipes(t *testing.T) {
 	}
 }
 
-// checkPasserBy checks that a visitor with two ordinary events is kept by exactly the broad keepers' definitions.
+// checkPasserBy checks that a visitor with ordinary events is kept by exactly the broad keepers' definitions.
 func checkPasserBy(t *testing.T, name string, set *rules.RuleSet) {
 	t.Helper()
-	kept := checkAgreement(t, name+": a passer-by", set, []audience.TestInput{{Call: "page", Name: "Other"}, {At: 1000, Call: "track", Name: "Other"}})
+	inApp := map[string]any{"context": map[string]any{"app": map[string]any{"version": "99.0.0"}}}
+	kept := checkAgreement(t, name+": a passer-by", set, []audience.TestInput{
+		{Call: "page", Name: "Other"},
+		{At: 1000, Call: "track", Name: "Other"},
+		{At: 2000, Call: "screen", Name: "Other", Event: inApp},
+	})
 	broad := slices.ContainsFunc(set.Keepers(short, idle), func(k rules.Keeper) bool { return k.Broad })
 	if got := slices.ContainsFunc(kept, func(k *rules.Keeper) bool { return k.Broad }); got != broad {
 		t.Errorf("%s: a broad keeper keeps a passer-by: got %t, want %t", name, got, broad)

@@ -335,7 +335,7 @@ func (c *dispatcher) receiveSparse(ctx, work context.Context, guard *backlog.Gua
 		guard.BeforePull(ctx)
 		wanted := guard.SparseBatch(pending, after)
 		if wanted == 0 || ctx.Err() != nil {
-			return nil
+			return ctx.Err()
 		}
 		began := time.Now()
 		batch, err := c.consumer.Fetch(wanted, jetstream.FetchPriorityGroup(consumeGroup), jetstream.FetchMaxWait(pullExpiry))

@@ -97,11 +97,11 @@ func startSale(t *testing.T) *sale {
 	return s
 }
 
-func (s *sale) at(hour, minute time.Duration) time.Time {
-	return s.midnight.Add(hour*time.Hour + minute*time.Minute)
+func (s *sale) at(hour, minute int) time.Time {
+	return s.midnight.Add(time.Duration(hour*60+minute) * time.Minute)
 }
 
-func (s *sale) setClock(hour, minute time.Duration) { s.clock.Set(s, time.Until(s.at(hour, minute))) }
+func (s *sale) setClock(hour, minute int) { s.clock.Set(s, time.Until(s.at(hour, minute))) }
 
 func (s *sale) startNode(c program.NodeConfig) *program.Node {
 	c.Binary, c.Env = s.binary, []string{s.clock.Variable(), "KEY=secret"}

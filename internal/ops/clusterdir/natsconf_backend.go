@@ -14,8 +14,8 @@ const backendHeader = `
 `
 
 var (
-	producersAccount   = regexp.MustCompile(`(?ms)^PRODUCERS \{.*?^\}`)
-	subscribersAccount = regexp.MustCompile(`(?ms)^SUBSCRIBERS \{.*?^\}`)
+	producersAccount   = regexp.MustCompile(`(?ms)^PRODUCERS \{.*?\n\}`)
+	subscribersAccount = regexp.MustCompile(`(?ms)^SUBSCRIBERS \{.*?\n\}`)
 	exportToEither     = regexp.MustCompile(`(accounts: \[[^]]*\b(?:PRODUCERS|SUBSCRIBERS)\b[^]]*)\]`)
 )
 

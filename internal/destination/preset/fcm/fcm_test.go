@@ -287,7 +287,7 @@ func TestLifetimeFollowsAChannelsHours(t *testing.T) {
 	r, transition := s.Start(t), conformance.Transition(t, usher.Entered, "device", nil)
 	synctest.Test(t, func(t *testing.T) {
 		transition.At = time.Now().Add(-10 * time.Hour)
-		item, err := r.Sender.EncodeUntil("id", transition, nil, time.Now().Add(time.Minute))
+		item, err := r.EncodeUntil("id", transition, nil, time.Now().Add(time.Minute))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -485,8 +485,8 @@ test('a launch takes over the wait and the scope of its audience', async ({ page
   await page.goto(`${node.console}#/launch/waits`)
   await field(page, 'Channel').selectOption('email')
   await expect(page.getByTestId('schedule')).toContainText(/1 hour after.*at most once a day/)
-  await expect(region(page, 'Reach')).toContainText('of the audience’s 0 members')
-  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['0'])
+  await expect(region(page, 'Reach')).toContainText('of those who match today') // Ann is no member yet
+  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['1'])
   await field(page, 'Start from').selectOption('shipped')
   await expect(field(page, 'Holdout')).toBeDisabled()
   await launch(page)

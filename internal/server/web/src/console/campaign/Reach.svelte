@@ -66,10 +66,11 @@
     reached = announces && ofMembers ? recipients?.people : undefined
   })
 
-  /** Names those who were counted. An audience that has not started has fewer members than recipients. */
+  /** Names those who were counted. The recipients include people who still wait for a start or for `hold_for`. */
   function whole(members: number, reachable: number): string {
     if (!ofMembers) return 'all your users'
-    return announces || members < reachable ? 'those who match today' : `the audience’s ${count(members, 'member')}`
+    const someWait = members < reachable || counted.value?.some((part) => part.audiences['reach--rule']?.delayed)
+    return announces || someWait ? 'those who match today' : `the audience’s ${count(members, 'member')}`
   }
 </script>
 

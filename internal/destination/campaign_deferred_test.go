@@ -95,7 +95,7 @@ func TestSuccessorSendsDeferredEntriesOnce(t *testing.T) {
 		b := n.replace(a, time.Hour-10*time.Second)
 		n.wantSent(8 * time.Second)
 		n.wantSent(5*time.Second, "ann", "bob")
-		c := n.replace(b, time.Hour+markKept)
+		c := n.replace(b, time.Hour+markKept+time.Second) // its first scan may be at once
 		n.wantSent(15 * time.Second)
 		index, _, err := c.outcomeLog(d.durable()).readIndex(n.Context())
 		if err != nil || len(index.Mornings) > 0 || c.host.active() {

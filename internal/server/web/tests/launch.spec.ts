@@ -333,7 +333,9 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await expect(page.getByRole('button', { name: cart })).toContainText('Found no event for starting the checkout')
   await field(page, 'Channel').selectOption('service')
   await field(page, 'Start from').selectOption(cart)
-  await expect(region(page, 'Template')).toContainText('no event that fits starting the checkout or ordering')
+  await expect(region(page, 'Template')).toContainText(
+    'not recently sent an event for starting the checkout or ordering',
+  )
   await field(page, 'Starting the checkout').selectOption('Paying')
   await button(page, '30 minutes').click()
   await build.setDuration(page, '20 minutes')
@@ -345,7 +347,7 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await field(page, 'Start from').selectOption(review)
   await build.carry(page, 'plan', 'a trait')
   await build.typeName(page, 'plan')
-  await expect(page.getByText('Read from the order, not from its owner: plan.')).toBeVisible()
+  await expect(page.getByText('These traits are read from the order, not from its owner: plan.')).toBeVisible()
   await field(page, 'Field 1 source').selectOption('formula')
   await field(page, 'Field 1 value').fill('user.?title.orValue("") + user.first_name')
   await button(page, 'Send a test').click()
@@ -440,7 +442,7 @@ test('a launch asks before it messages shoppers repeatedly, and names a campaign
   await expect(page.getByTestId('sends')).toContainText('The channel’s limit would have stopped 1 more.')
   await button(page, 'Launch').click()
   await expect(page.getByRole('dialog')).toContainText(
-    'In the backtest, 1 person would have had two within 30 minutes.',
+    'In the backtest, 1 person would have had two messages within 30 minutes.',
   )
   await inspector(page)('launch-question')
   await button(page, 'Cancel').click()
@@ -453,9 +455,11 @@ test('a launch asks before it messages shoppers repeatedly, and names a campaign
   await link(page, 'Launch a campaign').first().click()
   await field(page, 'Channel').selectOption('email')
   await field(page, 'Start from').selectOption('Abandoned cart')
-  await expect(page.getByText('Also sent on email after Product Added: Campaign for in-cart.')).toBeVisible()
+  await expect(
+    page.getByText('Other campaigns also send on email after Product Added: Campaign for in-cart.'),
+  ).toBeVisible()
   await field(page, 'Start from').selectOption('Welcome')
-  await expect(page.getByText('Also sent on email')).toBeHidden()
+  await expect(page.getByText('Other campaigns also send on email')).toBeHidden()
 
   // An event of “this session” could never match once the visit is over.
   await field(page, 'Start from').selectOption('Your own rule')

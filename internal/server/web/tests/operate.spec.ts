@@ -332,7 +332,7 @@ test('a source is mapped with a preview, runs on request and reports a changed f
   await expect(page.getByRole('alert')).toContainText('missing.csv')
   await field(page, 'Path').fill('customers.csv')
   await button(page, 'Read columns').click()
-  await expect(page.getByText('also one that is added later')).toBeVisible()
+  await expect(page.getByText('including any that are added later')).toBeVisible()
   await field(page, 'Trait for tier').fill('notes')
   await button(page, 'Create source').click()
   await expect(page.getByRole('alert')).toContainText('both be named')

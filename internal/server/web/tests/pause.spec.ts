@@ -288,7 +288,7 @@ test('a campaign says that a stopped forwarder holds it, until that is retired',
   await page.goto(node.console + '#/destinations/late')
   await expect(state(page)).toHaveText('Holding')
   await expect(page.getByTestId('meaning')).toContainText(
-    /until .*\d \S+ at the latest, because the forwarder ORDERS\/usher-forward has stopped.*retire-forwarder/,
+    /because the forwarder ORDERS\/usher-forward has stopped.*until .*\d \S+ at the latest.*retire-forwarder/,
   )
   expect(node.run('why', 'ann')).toMatch(/but held until .* at the latest: the forwarder/)
   await site.receives()

@@ -135,7 +135,9 @@ test('a sale starts and ends on time, and no message arrives at night', async ({
     const banner = node.run('get', 'winter-sale')
     await link(page, 'Announce').click()
     await expect(field(page, 'End date')).toHaveValue(january(22))
-    await expect(region(page, 'Reach')).toContainText('20% of them (1) is unknown. They get Europe/Paris time.')
+    await expect(region(page, 'Reach')).toContainText(
+      '20% of them (1) is unknown. For them, Usher uses Europe/Paris time.',
+    )
     await page.emulateMedia({ colorScheme: 'light' })
     if (pictures) await page.screenshot({ path: `${pictures}/console-sale-light.png`, fullPage: true })
     await inspect('sale-announcement')

@@ -78,7 +78,9 @@
       <Loading />
     {/if}
   </div>
-  {#if history?.partial}<p class="note">Incomplete: more audiences have had members than the history records.</p>{/if}
+  {#if history?.partial}<p class="note">
+      Incomplete: the history records a limited number of audiences, and that limit was reached.
+    </p>{/if}
   {#if trouble && live.lost === undefined}<p class="note">{trouble}</p>{/if}
 </section>
 

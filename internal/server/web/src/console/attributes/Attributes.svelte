@@ -13,7 +13,8 @@
     <div>
       <h1>Attributes</h1>
       <p class="quiet">
-        A value computed for each user, such as recent products. Use it in a condition, carry it, or show it on a page.
+        A value computed for each user, such as recent products. Use it in a condition, send it with a message, or show
+        it on a page.
       </p>
     </div>
     <a class="button main" href="#/attributes?new">New attribute</a>

@@ -35,14 +35,15 @@
       list: ['Audiences', '#/audiences'],
       template: 'entity: account\n',
       changing: 'The change affects the events that arrive from now on. Earlier ones are not copied again.',
-      deleting: 'Its keys lose their history and traits. An entity that a definition uses cannot be deleted.',
+      deleting:
+        'The history and traits of every entity of this kind are deleted. An entity that a definition uses cannot be deleted.',
     },
     cap: {
       view: 'caps',
       list: ['Audiences', '#/audiences'],
       template: 'cap: messages\nmax_entries: {count: 2, within: 7d}\naudiences:\n',
-      changing: 'Those whom the cap holds back may enter its audiences, and get their messages, if it now allows that.',
-      deleting: 'Those whom it holds back can enter its audiences, and get their messages.',
+      changing: 'If you loosen the cap, those whom it kept out may now enter its audiences and get messages.',
+      deleting: 'Those whom the cap kept out can then enter its audiences and get messages.',
     },
   }
   const { view, list, template, changing, deleting } = $derived(kinds[kind])

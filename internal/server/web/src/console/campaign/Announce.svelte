@@ -45,9 +45,9 @@
       <b>{drafted(audience)?.name ?? live.nameOf(audience)}</b> starts on {instantText(start!, tz)}.
       {#if recipients !== undefined}
         As of today, it has <b>about {count(recipients, 'recipient')}</b>, before
-        {reached[audience] === undefined ? 'opt-outs, ' : ''}limits and the holdout.
+        {reached[audience] === undefined ? 'opt-outs, ' : ''}limits and the holdout are applied.
       {/if}
-      Whoever matches later gets it then{end ? `, until ${instantText(end, tz)}` : ''}.
+      People who qualify after the start get it too{end ? `, until ${instantText(end, tz)}` : ''}.
     </p>
     {#each senders as { destination, channel } (destination)}
       <p>It is sent by <b>{destination}</b>{channel ? `, on the channel ${channel}` : ''}.</p>

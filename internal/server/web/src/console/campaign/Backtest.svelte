@@ -67,11 +67,11 @@
   </p>
   <p class="quiet">
     {#if messages}
-      That is after the {scope ? 'cap' : 'cap, the holdout and the channel’s limit'}, but before {scope
+      These figures allow for the {scope ? 'cap' : 'cap, the holdout and the channel’s limit'}. They do not allow for {scope
         ? 'the channel’s limit, '
-        : ''}missing addresses, opt-outs and other campaigns.
+        : ''}missing addresses, opt-outs or other campaigns.
     {:else}
-      A wait that is longer than this period cannot end within it.
+      That is expected if the rule waits longer than this period before it sends.
     {/if}
     {#if incomplete}The rule also reads older history, which the backtest lacks, so the real figures can differ.{/if}
   </p>

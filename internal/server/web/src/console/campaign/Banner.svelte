@@ -29,7 +29,7 @@
   <pre>{code}</pre>
   <p class="quiet">
     Paste this below the <a href="#/start">snippet that loads usher.js</a>, and write your own text. Signed-in users see
-    it only if your site gives <code>usher.connect</code> their token.
+    the banner only if your site passes their token to <code>usher.connect</code>.
   </p>
   {#if copying.error}
     <p class="warning" role="alert">The browser did not allow copying. Select the snippet and copy it.</p>

@@ -80,7 +80,7 @@
       {/each}
     </Table>
     <p class="quiet">
-      Messages are those that the other tool accepted. Converted counts their recipients who reached the goal.
+      A message counts once the other tool has accepted it. Converted counts the recipients who reached the goal.
     </p>
   {:else if campaigns.size}
     <p class="quiet">No campaigns match “{filter.trim()}”.</p>

@@ -87,11 +87,12 @@
       {#if hasGoal}A conversion counts on the day of the {noun}’s first message, so recent days can still rise.{/if}
       {#if report.from}
         Counting starts on {dateOf(report.from)}, with the
-        {report.lift?.started ? 'current measurement' : 'oldest stored entry'}. Erased and expired {noun}s drop out.
+        {report.lift?.started ? 'current measurement' : 'oldest stored entry'}. Erased and expired {noun}s are not
+        counted.
       {/if}
     </p>
   {:else if funnels.error}
-    <p class="quiet">They are read with the funnel, which is unavailable.</p>
+    <p class="quiet">These figures come from the funnel, which is unavailable.</p>
   {:else}
     <Loading what="Counting the messages" />
   {/if}

@@ -52,7 +52,8 @@
         </p>
       {:else}
         <p class="quiet">
-          A cap limits the entries into several audiences together. To limit messages, give their channel a limit.
+          A cap limits how often a user can enter a group of audiences, such as twice a week in total. To limit
+          messages, give their channel a limit.
         </p>
       {/each}
     </section>

@@ -20,7 +20,7 @@
   const misfit = $derived.by(() => {
     const starts = !lacking.includes(template.needs[0]!)
     return [
-      `Your site has lately sent no event that fits ${listed(lacking.map(action), 'or')}.`,
+      `Your site has not recently sent an event for ${listed(lacking.map(action), 'or')}.`,
       `Without it, ${starts ? 'people who have ordered get the message too' : 'nobody gets the message'}.`,
       'Choose the event below, or ask an engineer to send it.',
     ].join(' ')
@@ -82,7 +82,7 @@
         />
       {/if}
     </div>
-    <p class="quiet">Another choice resets your changes to the rule.</p>
+    <p class="quiet">If you change a choice here, your edits to the rule are lost.</p>
   </details>
 </section>
 

@@ -15,7 +15,7 @@
     why?: string
   }
 
-  const ownerless = 'Or an owner, as happens if it dates from before the launch'
+  const ownerless = 'Or missing an owner, for example because it was created before the launch'
 
   let destination = $state('')
 
@@ -96,7 +96,8 @@
       {#if report.from}
         From {time(report.from)}, {report.lift?.started ? 'when the measurement began' : 'the oldest stored entry'}, to
         {time(report.to)}. Each {noun} counts once: if one message was skipped and another was delivered, that counts as delivered.
-        Those who entered before this period count too, if they were still members at its start. Erased ones are left out.
+        Those who entered before this period count too, if they were still members at its start. Erased {noun}s are left
+        out.
       {:else}
         No entry is stored as of {time(report.to)}.
       {/if}

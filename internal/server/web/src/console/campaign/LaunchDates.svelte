@@ -17,7 +17,8 @@
   const hints: Record<Mode, string> = {
     always: 'Sends to people when they start to match. To reach those who match already, choose an announcement.',
     dated: 'Sends to people who start to match between the dates. The end cancels unsent messages.',
-    announce: 'Sends once to everybody who matches at the start, or later. The end cancels unsent messages.',
+    announce:
+      'Sends once to everybody who matches at any time between the start and the end. The end cancels unsent messages.',
   }
 </script>
 

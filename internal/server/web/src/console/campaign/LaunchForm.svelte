@@ -362,8 +362,8 @@
       {#if entity}
         <div class="card panel">
           <p>
-            Only {nouns(entity.entity)} from now on get a message, which goes to the user of their {entity.created_by} event.
-            All their events need the property <code>{entity.id}</code>.
+            Only {nouns(entity.entity)} from now on get a message. It goes to the user of the {entity.created_by} event. Every
+            event about the {noun(entity.entity)} needs the property <code>{entity.id}</code>.
           </p>
         </div>
       {/if}
@@ -383,8 +383,8 @@
       {/if}
       {#if entityTraits.length}
         <p class="warning">
-          Read from the {noun(draft.scope)}, not from its owner: {names(entityTraits)}. To send a trait of the owner,
-          define a user attribute for it, and add a field with the formula <code>user.NAME</code>.
+          These traits are read from the {noun(draft.scope)}, not from its owner: {names(entityTraits)}. To send a trait
+          of the owner, define a user attribute for it, and add a field with the formula <code>user.NAME</code>.
         </p>
       {/if}
       {#if paused.includes(channelName)}
@@ -398,7 +398,10 @@
       {/if}
       {#if similar.length}
         {@const start = startingEvents(original.rule ?? {}).join(' or ')}
-        <p class="warning">Also sent on {channelName} after {start}: {names(similar)}. A person may get both.</p>
+        <p class="warning">
+          Other campaigns also send on {channelName} after {start}: {names(similar)}. A person may get their messages as
+          well as this one.
+        </p>
       {/if}
       {#if datesProblem}
         <p class="warning" role="status">{datesProblem}</p>
@@ -435,7 +438,7 @@
   <Dialog title="Message people repeatedly?" verb="Launch anyway" submit={launch} close={() => (asking = false)}>
     <p>
       This rule can send the message in the middle of a visit, and again soon afterwards.
-      {#if repeated}In the backtest, {people(repeated)} would have had two within 30 minutes.{/if}
+      {#if repeated}In the backtest, {people(repeated)} would have had two messages within 30 minutes.{/if}
     </p>
     <p>
       To avoid that, give the rule {original.key ? '' : 'the condition “is not in a visit”, or'} a frequency cap of once a

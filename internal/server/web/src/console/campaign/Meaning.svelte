@@ -18,7 +18,8 @@
 {#if meaning}
   <p class="warning" data-testid="meaning">
     {meaning}
-    {#if dilutes}They still count in the results, so a long pause dilutes them.{/if}
+    {#if dilutes}People who are skipped still count in the results, so a long pause makes the campaign look less
+      effective.{/if}
     {#if suspendedBy}<a href={audience(suspendedBy)}>Open the audience</a>{/if}
     {#if channel && who.admin}<a href="#/channels/{channel}">Open the channel</a>{/if}
   </p>

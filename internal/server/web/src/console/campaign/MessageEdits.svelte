@@ -66,20 +66,24 @@
 <div class="manage edits">
   {#if hidesFromPages}
     <p class="notice">
-      Pages can read this audience, and those who are held out are no members there either. To hold back only a message,
-      remove the holdout, and <a href="#/launch/{draft.key}">launch a campaign from this audience</a>.
+      Your site can read this audience, so people who are held out also miss what it shows to members, such as a banner.
+      To hold back only a message, remove the holdout, and <a href="#/launch/{draft.key}">
+        launch a campaign from this audience
+      </a>.
     </p>
   {/if}
   {#if advice === 'copy'}
     <div class="notice heading">
-      This rule ignores the channel’s hours, so a visit at night can use up a person’s message.
+      This rule ignores the channel’s hours. A person who enters and exits at night gets no message, but that entry
+      still counts towards any frequency cap.
       <button class="button" onclick={() => draft.edit((text) => set(text, ['enter_during'], hours))}>
         Use the channel’s hours
       </button>
     </div>
   {:else if advice === 'short' && draft.doc.has('enter_during')}
     <div class="notice heading">
-      This rule is too short to wait for its hours. The channel keeps messages out of the night without them.
+      People can stop matching this rule before its entry hours begin. You can remove those hours: the channel still
+      sends only during its own.
       <button class="button" onclick={() => draft.edit((text) => remove(text, ['enter_during']))}>
         Remove the rule’s hours
       </button>

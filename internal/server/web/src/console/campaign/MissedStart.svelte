@@ -20,7 +20,8 @@
 <div class="warning heading" role="status">
   <p>
     This announcement was still being prepared at its start, or was paused, so it may have missed people. A new start
-    reaches only them. It cancels unsent messages, so wait until the funnel shows none as pending.
+    reaches only the people who were missed. It also cancels unsent messages, so first wait until the funnel shows none
+    as pending.
   </p>
   {#if who.editor}<button class="button" onclick={draftNewStart}>Choose a new start</button>{/if}
 </div>

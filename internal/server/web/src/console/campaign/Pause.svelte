@@ -67,7 +67,7 @@
       </p>
     {:else}
       {#if restored}
-        <p class="warning">People may have had their message, or cancelled it, since the backup was made.</p>
+        <p class="warning">Some of the waiting messages may have been sent or cancelled since the backup was made.</p>
       {/if}
       <Waiting
         {messages}

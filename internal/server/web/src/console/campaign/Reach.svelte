@@ -94,11 +94,10 @@
       {@const { people, withoutZone, zone } = recipients}
       <p>
         {#if withoutZone}
-          The time zone of {percent.format(withoutZone / people)} of them ({number(withoutZone)}) is unknown. They get {zoneText(
-            zone,
-          )}.
+          The time zone of {percent.format(withoutZone / people)} of them ({number(withoutZone)}) is unknown. For them,
+          Usher uses {zoneText(zone)}.
         {:else}
-          All of them have a time zone. Anybody without one gets {zoneText(zone)}.
+          All of them have a time zone. For anybody without one, Usher uses {zoneText(zone)}.
         {/if}
       </p>
     {/if}
@@ -116,6 +115,6 @@
     {:else}
       Only people who {ofMembers ? 'enter the audience' : 'start to match'} {period} get the message.
     {/if}
-    {#if channel.limit}Anybody who is at the channel's limit then is skipped.{/if}
+    {#if channel.limit}Anybody who has already reached the channel's message limit is skipped.{/if}
   </p>
 </section>

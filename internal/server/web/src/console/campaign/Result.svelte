@@ -28,7 +28,7 @@
   {:else if !measured}
     <p class="quiet">To measure what this campaign causes, <a href={editor(key)}>add a holdout and a goal</a>.</p>
   {:else if failed}
-    <p class="quiet">It is read with the funnel, which is unavailable.</p>
+    <p class="quiet">The result comes from the funnel, which is unavailable.</p>
   {:else}
     <Loading />
   {/if}

@@ -13,8 +13,8 @@
 
 <p>
   {pending ? `Up to ${count(pending, 'message')} ${pending === 1 ? 'is' : 'are'} waiting.` : 'No message is waiting.'}
-  {#if messages.some((m) => m.deferred)}That leaves out any that wait for the channel’s hours.{/if}
-  One that has waited longer than {limit} is skipped. So is one for a person who has stopped matching the rule, or whom the
-  channel may no longer reach.
+  {#if messages.some((m) => m.deferred)}This count leaves out messages that wait for the channel’s hours.{/if}
+  A message that has waited longer than {limit} is skipped. It is also skipped if the person no longer matches the rule, or
+  may no longer be contacted on this channel.
 </p>
 <label class="check"><input type="checkbox" bind:checked={skip} />Skip the messages that are due so far</label>

@@ -34,6 +34,6 @@ export function recipientsOf(all: Forecast[], key: string): { people: number; wi
 export const shortfalls = ({ senders }: Announcement, recipients: number): string[] =>
   senders.flatMap(({ destination, capacity = Infinity }) =>
     capacity < recipients
-      ? `At its rate and in its hours, ${destination} may reach as few as ${number(capacity)} of ${people(recipients)} in time. Choose a later end, or ask an administrator for a higher rate limit.`
+      ? `Because of its rate limit and sending hours, ${destination} may reach as few as ${number(capacity)} of ${people(recipients)} in time. Choose a later end, or ask an administrator for a higher rate limit.`
       : [],
   )

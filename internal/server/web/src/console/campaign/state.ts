@@ -61,11 +61,13 @@ const troubles: Partial<Record<Status['state'], string>> = {
 function stateOfHold({ reason, until, open, forwarder }: NonNullable<Status['hold']>): State {
   const end = `${due(Date.parse(until))}${open ? ' at the latest' : ''}`
   const sentences = [
-    `Messages that follow a wait are held, the oldest until ${end}, because ${reason}.`,
-    'Events that cancel them may still arrive.',
+    `Messages that follow a wait, such as reminders, are held because ${reason}.`,
+    `Events that cancel them may still arrive. The oldest message is held until ${end}.`,
   ]
   if (forwarder) {
-    sentences.push('If it is no longer needed, an administrator can run “usher destinations retire-forwarder”.')
+    sentences.push(
+      'If the forwarder is no longer needed, an administrator can run “usher destinations retire-forwarder”.',
+    )
   }
   return { label: 'Holding', tone: 'slow', meaning: sentences.join(' '), holding: true }
 }

@@ -285,7 +285,7 @@ export const templates: Template[] = [
   {
     name: 'Abandoned cart',
     description: 'Reminds people of the products that they left in their cart.',
-    note: 'People who reached the checkout are left to Abandoned checkout, so launch that too.',
+    note: 'People who reached the checkout do not get this message. To remind them, also launch Abandoned checkout.',
     needs: ['added', 'ordered'],
     uses: { removed: emptied, checkout: 'people who reach the checkout get this message too' },
     endsWithOrder: true,
@@ -294,7 +294,7 @@ export const templates: Template[] = [
   {
     name: 'Abandoned checkout',
     description: 'Reminds people who started the checkout and left without ordering.',
-    note: 'People who then remove a product are left to Abandoned cart, so launch that too.',
+    note: 'People who then remove a product do not get this message. To remind them, also launch Abandoned cart.',
     needs: ['checkout', 'ordered'],
     uses: { removed: emptied },
     endsWithOrder: true,
@@ -344,7 +344,7 @@ export const templates: Template[] = [
   {
     name: 'Win-back',
     description: 'Invites customers back when they have not ordered for a long time.',
-    note: 'Customers who have already lapsed get nothing. It knows the orders of the last few days, so the first messages go out when their wait ends.',
+    note: 'Customers who have already lapsed get nothing. A new campaign knows only the orders of the last few days, so with a wait of 60 days, the first messages go out in about two months.',
     needs: ['ordered'],
     uses: {},
     endsWithOrder: true,

@@ -89,7 +89,7 @@
           {#if plain(draft.doc, ['owned'])}
             <TextField
               label="Created by"
-              hint="The event whose sender owns the {one}."
+              hint="The user who sends this event becomes the owner of the {one}."
               bind:value={() => String(plain(draft.doc, ['created_by']) ?? ''), (to) => setCreatedBy(draft, to)}
               list="entity-events"
             />

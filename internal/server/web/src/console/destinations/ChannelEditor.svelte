@@ -115,7 +115,7 @@
         />
         <TextField
           label="Consent trait"
-          hint="It records who agreed. Enter none for service messages."
+          hint="The trait that records who agreed. For service messages, such as receipts, enter “none”."
           bind:value={form.consent}
           list="consents"
           required
@@ -155,15 +155,16 @@
         </label>
         <p class="quiet">
           {declaring.inverted
-            ? 'Everybody else gets messages, also those for whom it is not set.'
-            : 'Otherwise true means agreed, and only those people get messages.'}
+            ? 'Everybody who has not opted out gets messages, including people without this trait.'
+            : 'Without this option, only people whose trait is true get messages.'}
         </p>
         <label class="check">
           <input type="checkbox" bind:checked={declaring.explicit} />Keep opt-outs until an explicit renewal
         </label>
         <p class="quiet">
-          Only a call with <code>context.renews</code>, or a changed value in a sync, then subscribes a person again.
-          Without this, so does any profile that your server resends, as at a checkout.
+          Without this option, your server can undo an opt-out by resending an old profile, for example at a checkout.
+          With it, only a call with <code>context.renews</code>, or a changed value in a sync, subscribes the person
+          again.
         </p>
       {/if}
     </section>

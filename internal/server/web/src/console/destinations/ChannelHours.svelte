@@ -52,7 +52,7 @@
     const silenced = sum(keys, (key) => entering(impact, key))
     if (silenced) {
       warnings.unshift(
-        `${people(silenced)} waiting for the old hours would enter now, and get no message. To avoid that, save when the old hours are open for them.`,
+        `${people(silenced)} waiting for the old hours would enter now, and get no message. To avoid that, save during the old hours, in their time zone.`,
       )
     }
     return { documents, warnings }
@@ -76,7 +76,7 @@
   {#if offered.length}
     <p class="quiet">
       {hours
-        ? 'An updated rule lets people enter only in these hours, so that a visit at night does not use up their reminder.'
+        ? 'An updated rule lets people enter only in these hours. Otherwise a person could enter and exit at night, and reach the frequency cap without getting a message.'
         : 'A rule that is not updated still waits for the old hours.'}
     </p>
   {/if}

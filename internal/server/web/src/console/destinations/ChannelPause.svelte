@@ -65,7 +65,8 @@
   {#if asking === 'pause'}
     <Dialog title="Pause the channel {name}?" verb="Pause" {submit} {close}>
       <p>
-        All its campaigns stop sending at once, also those that are launched later. Only an administrator can resume it.
+        All its campaigns stop sending at once, and new campaigns send nothing either. Only an administrator can resume
+        the channel.
       </p>
       <p>
         A message that becomes due meanwhile waits no longer than {limit}, and is then skipped. Tests are still sent,

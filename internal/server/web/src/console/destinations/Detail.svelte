@@ -88,8 +88,8 @@
       {#if status.to !== 'workers'}<a class="button" href="{destination(name)}?edit">Edit</a>{/if}
       <DeleteResource kind="destination" {name} back="#/destinations">
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
-        history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries: to stop
-        it and keep them, select Pause.
+        history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries. To stop
+        sending but keep those results, select Pause instead.
         {#if status.deferred}Messages that wait for the channel’s hours are dropped too.{/if}
       </DeleteResource>
     </div>
@@ -172,8 +172,8 @@
       </div>{/if}
   </dl>
   <p class="quiet">
-    The totals are stored every 5 seconds, so a node’s crash can lose the latest. The chart is stored more often, and
-    also has redrives.
+    The totals are stored every 5 seconds, so a node’s crash can lose the latest counts. The chart can show more: it is
+    stored more often, and includes redrives.
   </p>
 </section>
 <Activity {name}>
@@ -195,7 +195,7 @@
         </div>
         <p class="quiet">
           A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part
-          of the counts above. If its user has since been erased, it still counts here, but is never sent.
+          of the counts above. The dead letter of an erased user still counts here, but is never sent.
         </p>
         {#if redriven}
           <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">

@@ -186,7 +186,9 @@
         <label class="check">
           <input type="checkbox" bind:checked={protects} />Stop strangers from changing {untrusted.join(', ')}
         </label>
-        <p class="quiet">It must then come from your servers, or from a user whom they have verified.</p>
+        <p class="quiet">
+          Usher then uses only values from your servers, or from a user whom your servers have verified.
+        </p>
       {/if}
       {#if required.length && source.value?.key === from}
         <Addresses audience={from} text={source.value.text} names={required.map((a) => a.carried)} />

@@ -150,7 +150,9 @@
       <p class="warning">A real person may get this message.</p>
     {:else}
       {#if values.some((v) => v.hasExample)}
-        <p class="quiet">The examples are made up. Change one, or empty it to see the message without it.</p>
+        <p class="quiet">
+          The examples are made up. You can change a value, or clear it to see how the message looks without it.
+        </p>
       {/if}
       {#each values as value (`${value.of}.${value.name}`)}
         {#if value.isNested}

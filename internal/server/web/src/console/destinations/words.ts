@@ -94,7 +94,7 @@ const skips: Record<string, string> = {
   reconciled: 'Entered because of a repair',
   imported: 'Entered because of an imported or old event',
   merged: 'The membership continues under another ID',
-  anonymous: 'Anonymous, and the destination takes known users only, or strangers share the id',
+  anonymous: 'An anonymous visitor. Either the destination takes only known users, or several people share this ID',
   erased: 'The user was erased',
   superseded: 'A later entry or exit replaced it',
   discarded: 'An operator skipped it',
@@ -111,13 +111,13 @@ const skips: Record<string, string> = {
 /** `scope` is that of the audience, if the reason stands for several entries. */
 export function skipReason(reason: string, scope?: string): string {
   if (scope && reason === 'no_address')
-    return 'No verified address, or no owner, as happens if it dates from before the launch'
+    return 'No verified address, or no owner (for example, because it was created before the launch)'
   return skips[reason] ?? reason
 }
 
 /** Returns why a delivery was skipped. */
 export const skipOf = ({ reason = '', ownerless }: Schemas['DestinationDelivery']): string =>
-  ownerless ? 'Had no owner to send to, as happens if it dates from before the launch' : skipReason(reason)
+  ownerless ? 'Had no owner to send to, for example because it was created before the launch' : skipReason(reason)
 
 /** Explains an outcome. The end of quiet hours is on the recipient's clock. */
 export function reasonOf(delivery: Schemas['DestinationDelivery']): string {

@@ -179,7 +179,8 @@
           {count(report.treated.enrolled, 'treated user')}.
         {:else}Deliveries are unknown.{/if}
         {#if report.goal}Conversions and revenue count only users whose goal window has closed.{/if}
-        {#if report.mixed}{count(report.mixed, 'user')} had been in both arms before signing in; the earlier enrollment counts.{/if}
+        {#if report.mixed}{count(report.mixed, 'user')} had been both treated and held out, under different IDs, before signing
+          in. Each counts in the group that they joined first.{/if}
         {#if report.unreadable}The state of {count(report.unreadable, 'user')} could not be read and is left out.{/if}
       </p>
     </section>

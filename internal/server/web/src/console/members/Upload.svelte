@@ -107,7 +107,7 @@
     <form class="card panel" onsubmit={upload}>
       <p class="quiet">
         The listed users become the members of an audience until you upload the list again. Use the user IDs that your
-        events send. For a do-not-contact list, use addresses: they also hold for guests and future customers.
+        events send. For a do-not-contact list, use addresses: they also cover guests and future customers.
       </p>
       <div class="fields">
         {#if !existing}

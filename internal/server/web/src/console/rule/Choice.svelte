@@ -174,7 +174,7 @@
     {#each Object.entries(users) as [word, text] (word)}
       <button class="option" aria-pressed={value === word} onclick={() => choose([...slot.path, 'user'], word)}>{text}</button>
     {/each}
-    <p class="quiet">Known means that a message has given their user ID.</p>
+    <p class="quiet">A person is known once Usher has received their user ID, for example at a sign-in.</p>
   {:else if slot.kind === 'member'}
     {#each [['member', 'are in'], ['not_member', 'are not in']] as [word, text] (word)}
       <button class="option" aria-pressed={(value ?? 'member') === word} onclick={() => choose([...slot.path, 'is'], word)}>{text}</button>

@@ -13,7 +13,7 @@
     const names = events.includes('*') ? 'events' : new Intl.ListFormat('en-GB').format(new Set(events))
     const known = `This counts ${names} only from ${dated(Date.parse(since))} on`
     const consequence = admits ? `${nouns(scope)} with earlier ones can enter by mistake` : 'earlier ones are missing'
-    return `${known}, so ${consequence}.${completeAt ? ` That ends by itself on ${day(completeAt)}.` : ''}`
+    return `${known}, so ${consequence}.${completeAt ? ` The history will be complete on ${day(completeAt)}.` : ''}`
   }
 
   const words = $derived.by(() => {

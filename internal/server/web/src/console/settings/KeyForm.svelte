@@ -72,7 +72,7 @@
     {#if isPublic}
       <LinesField
         label="Allowed origins"
-        hint="One on each line, such as https://shop.example. Empty allows all."
+        hint="One on each line, such as https://shop.example. Leave empty to allow all."
         bind:value={form.origins}
       />
       <LinesField
@@ -88,7 +88,7 @@
     {:else}
       <LinesField
         label="Background calls"
-        hint="These open no session. One on each line: an event such as Email *, or identify for updates outside a visit."
+        hint="Calls that do not count as a visit, one on each line. Enter an event such as “Email *”, or “identify” for trait updates."
         bind:value={form.background}
       />
     {/if}
@@ -104,7 +104,7 @@
     />
     <TextField
       label="Rate limit"
-      hint="Events per second and gateway. Empty is unlimited."
+      hint="Events per second, on each gateway. Leave empty for no limit."
       bind:value={form.rate}
       inputmode="numeric"
       pattern="[0-9]*"

@@ -150,7 +150,7 @@
         <SelectField label="User ID column" bind:value={form.key} options={[['', 'Choose a column'], ...choices]} />
         <TextField
           label="Run every"
-          hint="Such as 15m or 1d, or a cron expression. Empty runs only on request."
+          hint="Such as 15m or 1d, or a cron expression. Leave empty to run only on request."
           bind:value={form.every}
         />
         {#if !files}
@@ -196,7 +196,8 @@
     </Table>
     {#if !form.traits.length}
       <p class="quiet">
-        Every column is synced, also one that is added later. Clear or rename one to sync only the selected ones.
+        Every column is synced, including any that are added later. If you untick or rename a column, only the ticked
+        ones are synced.
       </p>
     {/if}
   {/if}

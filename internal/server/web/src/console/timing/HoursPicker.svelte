@@ -67,7 +67,8 @@
     {/each}
   </div>
   {#if until < from}<p class="quiet">
-      These hours include the night. Those after midnight belong to the next day.
+      These hours include the night. Hours after midnight belong to the next day: for all of Friday night, tick Saturday
+      too.
     </p>{/if}
 </fieldset>
 

@@ -175,7 +175,18 @@ func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey)
 	return x, nil
 }
 
-// Profile is a user's attributes and memberships at one instant.
+// Profile is a user's attributes and memberships at one instant. Its fields are:
+//
+//   - Key: the user.
+//   - Memberships: the user's audiences, sorted, without shadow audiences.
+//   - Values: the attributes by name. One without a value is left out.
+//   - Inexact: the attributes that lost events at a memory limit.
+//   - Omitted: the attributes that were dropped at a size limit.
+//   - At: the instant for which the values were computed.
+//   - ExpiresAt: time alone changes nothing before it. Nil means never.
+//   - Position: that of the user's last applied message. Of two profiles, the one with the later position is newer.
+//   - SignedInAs: the user into whom an anonymous id was last merged, if any.
+//   - Identified: whether Key is a user id. It is set only in the profiles that browsers get.
 type Profile = membership.Profile
 
 // Profile returns a user's current attributes and memberships. An unknown user has the values of an empty

@@ -67,7 +67,7 @@ func addressInID(key membership.UserKey) string {
 
 // idAddress is [addressInID] for a user who exists. A query also creates an actor for one who does not.
 func (a *userActor) idAddress() string {
-	if a.state.Heard() == 0 {
+	if a.state.LastRenewal() == 0 {
 		return ""
 	}
 	return addressInID(a.state.Key())

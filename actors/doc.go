@@ -1,6 +1,8 @@
 // Package actors runs partitions and users as protoactor-go actors. It is the adapter between the pure state
 // machines (packages partition and session) and the outside world, and makes no membership decisions itself.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // A [Node] joins the cluster and runs the partitions assigned to it, with three kinds of actor:
 //
 //   - The supervisor starts, stops and restarts partitions, and routes each query to the partition of

@@ -213,7 +213,7 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 		state:  state,
 		shared: &a.shared,
 		trail:  trailOf(e, state),
-		minute: state.Heard() / presenceMinute,
+		minute: state.LastRenewal() / presenceMinute,
 	}
 	u.indexActivated()
 	a.countActivation(e.Key)

@@ -80,7 +80,7 @@ func (a *userActor) handle(ctx actor.Context, message any) {
 // a producer has sent an event twice, the second only lets time pass.
 func (a *userActor) step(in rules.Input) {
 	a.recordArrival(&in)
-	isNew := a.state.Heard() == 0
+	isNew := a.state.LastRenewal() == 0
 	out, err := a.state.Step(a.shared.evaluator, in)
 	if err == nil && !out.Skipped {
 		a.recordApplied(&in, &out)

@@ -24,8 +24,8 @@ func TestEditsResetEntriesAsTheirEvaluationDid(t *testing.T) {
 		e.Begin(&rules.State{}, "u", compile(1, "within: 7d"), audience.SessionIdle)
 		setPlan := func(at int64, plan string) []rules.Change {
 			e.At(at)
-			e.Greet()
-			if rejection := e.Merge(map[string]any{"plan": plan}, false, at, uint64(at), 0); rejection != nil {
+			e.InitKey()
+			if rejection := e.Update(&rules.TraitUpdate{Traits: map[string]any{"plan": plan}}, at, uint64(at), 0); rejection != nil {
 				t.Fatal(rejection)
 			}
 			return e.Evaluate()

@@ -1,6 +1,8 @@
 // Package bus stores all of Usher's state in NATS JetStream: the partitions' logs, membership records
 // (registers, in exported names), snapshots, checkpoints and audience definitions.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // [Connect] opens a connection, [Conn.Install] creates an installation's streams, [Conn.Open] returns a
 // [partition.Bus], and [Conn.Definitions] applies definitions.
 //

@@ -1,6 +1,8 @@
 // Package cluster manages a node's cluster membership and partition ownership, and locates protoactor-go's
 // virtual actors.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // A [Source] stores the node records and the partitions' owner records: in two NATS buckets, or only in
 // memory for a node that runs [Alone]. Each stored heartbeat extends the node's lease. The other nodes evict
 // a silent node. A node that finds its record gone is fenced: it stops its partitions, and its process may

@@ -104,7 +104,7 @@ func (t *Transfer) MovesTraits() bool { return t.history != nil && len(t.history
 // Seed moves a baseline's traits into an empty state.
 func (e *Evaluator) Seed(b *Baseline) {
 	if b.Known || len(b.Traits) > 0 {
-		e.Greet()
+		e.InitKey()
 	}
 	e.state.Traits, b.Traits = b.Traits.under(e.consents()), nil
 	for i := range e.state.Traits {

@@ -69,7 +69,7 @@ func TestWindowBound(t *testing.T) {
 	feed := func(at int64) membership.Reason {
 		e.Begin(st, "u", rs, 1000)
 		e.At(at)
-		e.Greet()
+		e.InitKey()
 		e.Count(ev, uint64(at), 0, true)
 		e.Evaluate()
 		return e.reason(0)

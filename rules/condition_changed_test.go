@@ -29,7 +29,7 @@ func (k *changingKey) step(apply func()) {
 	k.now += 1000
 	k.e.Begin(&k.state, k.key, k.set, audience.SessionIdle)
 	k.e.At(k.now)
-	k.e.Greet()
+	k.e.InitKey()
 	apply()
 	k.e.Evaluate()
 	if err := k.state.Check(k.key, k.set, audience.SessionIdle, k.now); err != nil {
@@ -225,7 +225,7 @@ func TestMergeIsNoChange(t *testing.T) {
 				t.Errorf("the guest has kept %+v", guest.state.records)
 			}
 			user.now = guest.now
-			user.step(func() { _ = user.e.Join(NewPast("guest", Link{}, history)) })
+			user.step(func() { _ = user.e.MergeHistory(NewHistory("guest", Link{}, history)) })
 			user.wantMember(c.member)
 		})
 	}
@@ -236,11 +236,11 @@ func TestLateUpdateCarriesNoChange(t *testing.T) {
 	t.Parallel()
 	k := newChangingKey(t, anyNewPlan)
 	k.step(func() {
-		late := k.e.Alone(func() {
+		late := k.e.OnEmptyState(func() {
 			k.apply(named)
 			k.apply(planFree)
 		})
-		_ = k.e.Join(NewPast("guest", Link{}, late))
+		_ = k.e.MergeHistory(NewHistory("guest", Link{}, late))
 	})
 	k.wantMember(false)
 }

@@ -53,7 +53,7 @@ func timeUntilTrue(b *testing.B, when string, bodies []string) time.Duration {
 		}
 		e.Begin(state, "u", set, idle)
 		e.At(int64(i + 1))
-		e.Greet()
+		e.InitKey()
 		e.Count(&ev, uint64(i+1), 0, true)
 		e.Evaluate()
 	}

@@ -127,7 +127,7 @@ func TestGroupsJoinPartlyKeptEvents(t *testing.T) {
 	u.apply(1, both)
 	u.apply(1, func(e *Evaluator) {
 		e.drop(0, 0, 1)
-		_ = e.Join(&Transfer{history: e.Alone(func() { both(e) })})
+		_ = e.MergeHistory(&Transfer{history: e.OnEmptyState(func() { both(e) })})
 	})
 	if got := u.ev.reason(0); !got.True || len(u.st.references) != 2 {
 		t.Errorf("got %+v with %d occurrences", got, len(u.st.references))
@@ -154,7 +154,9 @@ func TestGroupIndexChangesNothing(t *testing.T) {
 			case 0:
 				fast.reload(t)
 			case 1:
-				step = func(e *Evaluator) { _ = e.Merge(map[string]any{"zone": zone}, false, at, uint64(i+1), 0) }
+				step = func(e *Evaluator) {
+					_ = e.Update(&TraitUpdate{Traits: map[string]any{"zone": zone}}, at, uint64(i+1), 0)
+				}
 			case 2, 3:
 				fast.undo(t, at, step)
 			}
@@ -233,7 +235,7 @@ func TestGroupValue(t *testing.T) {
 func (u *groupedUser) record(at int64, properties string) {
 	u.ev.Begin(u.st, "u", u.set, idle)
 	u.ev.At(at)
-	u.ev.Greet()
+	u.ev.InitKey()
 	u.event(at, "A", properties)(u.ev)
 	u.ev.Evaluate()
 }

@@ -116,7 +116,7 @@ func (r dice) step(t *testing.T, set *RuleSet, at, occurred int64, seq uint64) f
 	case 0:
 		return func(e *Evaluator) { e.Cut(0, occurred-2000) }
 	case 1, 2, 3, 4, 5:
-		return func(e *Evaluator) { _ = e.Join(&Transfer{history: e.Alone(func() { count(e) })}) }
+		return func(e *Evaluator) { _ = e.MergeHistory(&Transfer{history: e.OnEmptyState(func() { count(e) })}) }
 	}
 	return count
 }
@@ -172,7 +172,7 @@ func (s *subject) apply(at int64, step func(*Evaluator)) string {
 		e.Expire()
 	}
 	e.At(at)
-	e.Greet()
+	e.InitKey()
 	step(e)
 	evaluate()
 	for c := range condIndex(len(s.set.conds)) {
@@ -193,7 +193,7 @@ func (s *subject) undo(t *testing.T, at int64, step func(*Evaluator)) {
 	t.Helper()
 	before, now := s.encoded(), s.now
 	s.apply(at, step)
-	s.ev.Restore()
+	s.ev.Rollback()
 	if s.now = now; !bytes.Equal(s.encoded(), before) {
 		t.Fatalf("after Restore: got %x, want %x", s.encoded(), before)
 	}

@@ -51,13 +51,13 @@ func (rs *RuleSet) indexUsers() {
 // caller stores the id.
 func (s *State) RestoreIdentified(identified bool) { s.identified = identified }
 
-// Identified sets whether the key is a user id. It reports whether that has left work for [Evaluator.Evaluate].
-func (e *Evaluator) Identified(identified bool) (pending bool) {
+// SetIdentified sets whether the key is a user id. It reports whether that has left work for [Evaluator.Evaluate].
+func (e *Evaluator) SetIdentified(identified bool) (pending bool) {
 	if e.state.identified == identified {
 		return false
 	}
 	e.state.identified = identified
-	if !e.state.known { // Greet will queue whatever can be true
+	if !e.state.known { // InitKey will queue whatever can be true
 		return false
 	}
 	e.touchAll(e.set.userConditions)

@@ -7,6 +7,19 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
+// An ordinary trait takes its latest value, and a page never replaces a server's. A consent differs: anybody may
+// withdraw it, but only a server can grant it again. For example, these are Ann's values for the consent news, in the
+// case "a page withdraws as of its ingestion" of actors/session/testdata/spec/consent.txt:
+//
+//	Arrives  From      Dated  Value    Result
+//	5s       a server  5s     true     Granted.
+//	9s       a page    1s     "False"  Withdrawn, as of 9s: her browser's clock may be wrong.
+//	10s      a server  8s     true     Still withdrawn: this grant is older than the withdrawal.
+//	11s      a server  10s    true     Granted again.
+//
+// This file says which values grant and withdraw. [Consent.resolve], in state_traits_consent.go, chooses between the
+// stored value and a new one. consent_forward.go takes a guest's withdrawal to the user who signed in there.
+
 // Consent is the declaration of a trait that records a permission. Its lists include the defaults.
 type Consent struct {
 	Name string

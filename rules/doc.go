@@ -19,7 +19,7 @@
 //     then made again.
 //   - An occurrence is an event that a condition retains. Its moment is its position in event-time order.
 //   - An instant is a time in Unix milliseconds.
-//   - Exported names say Visit for a session, and Past for the history that an identity merge transfers.
+//   - A history is the part of a State that an identity merge moves to another key.
 //
 // # One event
 //
@@ -72,4 +72,5 @@
 //   - import: historical events
 //   - measurement: holdouts and goals
 //   - explain, lint: explanations and warnings
+//   - deprecated: released names that have plainer successors
 package rules

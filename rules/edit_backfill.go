@@ -128,7 +128,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 	if !e.state.known && b.merged {
 		return
 	}
-	e.Greet()
+	e.InitKey()
 	for i := range b.spans {
 		from := &b.spans[i]
 		e.backfillOccurrences(&from.State, from.after, inherited)

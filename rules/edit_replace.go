@@ -8,6 +8,25 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An edit gives each key a new rule set, and keeps as much of the key's state as it can. For example, take the case
+// "an edit keeps, inherits or starts empty" of actors/session/testdata/spec/changes.txt:
+//
+//	10m  Ann views a product, and searches.
+//	20m  She views another. The audience browser needs three views within an hour, so she is no member.
+//	30m  An edit lowers that to two views. It also adds fan, with browser's old rule, and searcher.
+//	40m  She views a third product, and searches again.
+//
+// At 30m, [Evaluator.Replace] treats each of the three conditions differently:
+//
+//   - "Three views" is unchanged, although another audience now uses it. Its state only moves to a new index (remap).
+//     So the view at 40m is the third, and Ann enters fan.
+//   - "Two views" is new, but counts the same events as an old condition, and inherits them (edit_inherit.go).
+//     So Ann enters browser at 30m, with the cause rule_changed.
+//   - "A search" is new, and no condition has retained searches. So Ann enters searcher only at 40m. A backfill would
+//     have read her first search from the log (edit_backfill.go).
+//
+// actors/partition/edit.go shows how the edit reaches every user.
+
 // ruleDiff is the difference between two consecutive rule sets, shared by all keys.
 type ruleDiff struct {
 	from, to  *RuleSet

@@ -119,7 +119,7 @@ func (e *Evaluator) Retract(times []int64) {
 	e.beforeCut = members
 	remaining := e.state.Traits
 	e.state.Traits, e.state.dedup = traits, nil
-	e.Greet()
+	e.InitKey()
 	e.touchAfterMerge(remaining)
 }
 

@@ -114,7 +114,7 @@ func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
 // readBody reads what writeBody wrote.
 func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 	switch t.Kind {
-	case PastTransfer:
+	case HistoryTransfer:
 		t.history = &State{}
 		t.history.Read(r, rs)
 		t.distrustTraits()
@@ -173,9 +173,9 @@ func (rs *RuleSet) Outlasts(key membership.UserKey) bool {
 	return i >= 0 && rs.entities[i].lookback+rs.entities[i].wait >= rs.forgetAnonymous
 }
 
-// Awaited returns the state's last deadline up to limit, or 0 if it has none. It ignores those of the time of
+// LastDeadline returns the state's last deadline up to limit, or 0 if it has none. It ignores those of the time of
 // day, which recur for ever.
-func (s *State) Awaited(rs *RuleSet, limit int64) (last int64) {
+func (s *State) LastDeadline(rs *RuleSet, limit int64) (last int64) {
 	note := func(at int64) {
 		if at <= limit && at != membership.Never {
 			last = max(last, at)

@@ -11,13 +11,13 @@ import (
 // For an ordinary event, the caller makes these calls:
 //
 //  1. [Evaluator.Begin] selects the user's state, and [Evaluator.At] sets the time.
-//  2. [Evaluator.Greet] queues the audiences that a new user may be in without any history.
+//  2. [Evaluator.InitKey] queues the audiences that a new user may be in without any history.
 //  3. [Evaluator.Count] gives the event to the conditions that match it, and so "touches" them.
 //  4. [Evaluator.Evaluate] recomputes the touched conditions, and decides the audiences that use a changed one.
 //
-// Other inputs take the place of Count: Expire for a deadline, Merge for traits, Replace for new definitions, and
+// Other inputs take the place of Count: Expire for a deadline, Update for traits, Replace for new definitions, and
 // Forget for an erasure. Nothing is decided before Evaluate, so all inputs of one instant take effect together. A
-// step may have several instants, each from At to Evaluate. [Evaluator.Restore] undoes the whole step.
+// step may have several instants, each from At to Evaluate. [Evaluator.Rollback] undoes the whole step.
 //
 // For a widely shared condition, audiences without a true guard are skipped (see node.guards).
 type Evaluator struct {
@@ -37,8 +37,8 @@ type Evaluator struct {
 	saved          State           // the state as Begin found it
 	undo           undoLog
 	linksKnownFrom int64         // see Owned
-	ledger         *ImportLedger // see Imported
-	liveCopy       *liveCopy     // see Recognize
+	ledger         *ImportLedger // see SetLedger
+	liveCopy       *liveCopy     // see FindImported
 	unindexedMax   int           // fewOccurrences; tests override it
 
 	expiring   bool // a deadline, not a message, causes this evaluation
@@ -62,7 +62,7 @@ type Evaluator struct {
 	zones            audience.Zones // those that traits name
 	missing          value
 	occurrenceBuffer []occurrence     // see occurrencesOf
-	interned         []string         // see Hold
+	interned         []string         // see Intern
 	matched          []*matcher       // those that the current event satisfies
 	tried            map[any]struct{} // of the event index
 	fed              []fed            // the conditions of matched
@@ -95,16 +95,16 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.key = key
 	e.idle = idle
 	e.use(rs)
-	e.save() // for Restore
+	e.save() // for Rollback
 	e.resetStep()
 }
 
 // At sets the time of the following inputs. It must not decrease.
 func (e *Evaluator) At(now int64) { e.now, e.expiring = now, false }
 
-// Greet initializes a key at its first message, and does nothing for a later one. It queues the decisions that
+// InitKey initializes a key at its first message, and does nothing for a later one. It queues the decisions that
 // can be true without any history, such as "has not ordered": no event would touch their conditions.
-func (e *Evaluator) Greet() {
+func (e *Evaluator) InitKey() {
 	if e.state.known {
 		return
 	}

@@ -76,7 +76,7 @@ type Change struct {
 	Expected bool
 	decision decisionIndex
 	gone     bool // the audience was deleted
-	expired  bool // see Dismiss
+	expired  bool // see ExitAll
 }
 
 // finish ends an evaluation and returns its changes.

@@ -53,8 +53,8 @@ func atLeastLong[T any](s []T, n int) []T {
 	return s
 }
 
-// Restore undoes all changes to the state since [Evaluator.Begin].
-func (e *Evaluator) Restore() {
+// Rollback undoes all changes to the state since [Evaluator.Begin].
+func (e *Evaluator) Rollback() {
 	e.dropPendingWork()
 	summaries, edited := e.state.summaries, e.undo.edited
 	e.saveOccurrences()
@@ -87,13 +87,13 @@ func (e *Evaluator) Forget() {
 	e.state.expireMeasurements(e.set)
 }
 
-// Owned sets the earliest time for which the key's identity links are known. No merge transfers earlier
+// SetLinksKnownFrom sets the earliest time for which the key's identity links are known. No merge transfers earlier
 // events, so a lifetime total must not absorb them.
-func (e *Evaluator) Owned(from int64) { e.linksKnownFrom = from }
+func (e *Evaluator) SetLinksKnownFrom(from int64) { e.linksKnownFrom = from }
 
-// Hold interns strings that the caller already retains, so that the state shares them instead of keeping
+// Intern interns strings that the caller already retains, so that the state shares them instead of keeping
 // copies.
-func (e *Evaluator) Hold(ids ...string) { e.interned = append(e.interned[:0], ids...) }
+func (e *Evaluator) Intern(ids ...string) { e.interned = append(e.interned[:0], ids...) }
 
 // intern returns an equal string that does not keep a message's body alive: an interned one, or else a copy.
 func (e *Evaluator) intern(text string) string {

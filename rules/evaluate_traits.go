@@ -2,36 +2,31 @@ package rules
 
 import "github.com/usher-audiences/usher/rules/membership"
 
-// Merge applies a trait update with event time at; seq and partition are as for [Evaluator.Count]. For each
+// Update applies a trait update with event time at; seq and partition are as for [Evaluator.Count]. For each
 // name the latest value wins, but a public value never overrides one that a server set.
-func (e *Evaluator) Merge(update map[string]any, public bool, at int64, seq uint64, partition int) *membership.Rejection {
-	return e.Update(&TraitUpdate{Traits: update, Public: public}, at, seq, partition)
-}
-
-// Update is [Evaluator.Merge] for a decoded update, which may say that its values did not just change.
 func (e *Evaluator) Update(u *TraitUpdate, at int64, seq uint64, partition int) *membership.Rejection {
 	by := setBy{public: u.Public, untrusted: u.Public}
 	if u.Oversize != nil {
 		by.untrusted = u.Public && !u.Oversize.verified
 		u = e.withoutKnownAddresses(u)
 	}
-	return e.merge(u, by, at, seq, partition)
+	return e.updateTraits(u, by, at, seq, partition)
 }
 
-// Identify is [Evaluator.Merge] for the traits of an identify call, which may be verified.
+// Identify is [Evaluator.Update] for the traits of an identify call, which may be verified.
 func (e *Evaluator) Identify(ev *Event, at int64, seq uint64, partition int) *membership.Rejection {
 	u := &TraitUpdate{Traits: ev.Traits, context: ev.context, ofEvent: true}
 	by := setBy{public: ev.Public, untrusted: !ev.trusted()}
-	return e.merge(u, by, at, seq, partition)
+	return e.updateTraits(u, by, at, seq, partition)
 }
 
-// merge updates the trait cache, and touches the conditions that read a changed trait.
-func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partition int) *membership.Rejection {
+// updateTraits updates the trait cache, and touches the conditions that read a changed trait.
+func (e *Evaluator) updateTraits(u *TraitUpdate, by setBy, at int64, seq uint64, partition int) *membership.Rejection {
 	if len(u.Traits) == 0 {
 		return nil
 	}
 	before := e.state.Traits
-	evicted, rejection := e.mergeTraits(u, e.positionOf(at, seq, partition), by)
+	evicted, rejection := e.storeTraits(u, e.positionOf(at, seq, partition), by)
 	if rejection != nil {
 		return rejection
 	}
@@ -62,8 +57,8 @@ func (e *Evaluator) isCopiedZone(u *TraitUpdate, name string) bool {
 	return zone != "" && u.Traits[name] == any(zone)
 }
 
-// mergeTraits applies [Traits.mergeInto] to the current state.
-func (e *Evaluator) mergeTraits(u *TraitUpdate, p position, by setBy) ([]string, *membership.Rejection) {
+// storeTraits applies [Traits.mergeInto] to the current state.
+func (e *Evaluator) storeTraits(u *TraitUpdate, p position, by setBy) ([]string, *membership.Rejection) {
 	st := e.state
 	long := len(st.Traits)/8 > e.unindexedMax
 	buffer := e.traitBuffers.get(len(st.Traits)+len(u.Traits), long)

@@ -47,8 +47,8 @@ type waiting struct {
 // waitTracker is the scratch memory for finding the waits that an input begins.
 type waitTracker struct {
 	cause  WaitCause // of the current input
-	direct bool      // see [Evaluator.Direct]
-	bulk   bool      // see [Evaluator.Bulk]
+	direct bool      // see [Evaluator.MarkOwnMessage]
+	bulk   bool      // see [Evaluator.SetBulk]
 	before []waiting // sorted by decision; valid unless cause is OwnWait
 	// restoring holds, for interrupted memberships, the result of restoresAt before the current message.
 	restoring map[decisionIndex]int64
@@ -63,15 +63,15 @@ type waitTracker struct {
 	visited  map[decisionIndex]bool
 }
 
-// Attribute gives a cause to the waits that the next evaluation finds begun. Call it before the
-// input is applied.
-func (e *Evaluator) Attribute(cause WaitCause) {
+// SetWaitCause names the cause of the waits that the next input starts. For example, if an import starts a
+// hold_for, the entry at its end reports the import, and no trigger sends it. Call it before the input is applied.
+func (e *Evaluator) SetWaitCause(cause WaitCause) {
 	e.waits.cause, e.waits.before = cause, e.appendWaiting(e.waits.before[:0])
 }
 
-// Direct says that the next evaluation is for the user's own, current message. A condition
-// that it makes true owes nothing to an earlier wait.
-func (e *Evaluator) Direct() {
+// MarkOwnMessage says that the next evaluation is for the user's own, current message. If that message
+// makes a condition true, the entry is not attributed to an earlier edit or import.
+func (e *Evaluator) MarkOwnMessage() {
 	e.waits.direct = true
 	e.noteInterrupted()
 }

@@ -14,6 +14,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An import gives conditions the events from before they began to count. Its difficulty is to count no event twice.
+// For example, in TestImportCountsEachOrderOnce a condition has counted Ann's orders live since 10:00:
+//
+//	10:01  Her order of 09:59 arrives late, and counts.
+//	10:05  She orders again, so the count is 2.
+//	11:00  An import brings her orders of 09:00, 09:59 and 10:05, with the [ImportCutoff] 10:00.
+//
+// [Importer.Count] adds only the order of 09:00, so the count is 3. The order of 10:05 is after the cutoff. The order
+// of 09:59 is before it, but the condition already holds a live event of that time (liveDuplicates).
+//
+// If the import is repeated at 11:30, the count stays 3. An imported event's position depends on its time and name,
+// and not on the log, so the condition finds that it already has the order of 09:00.
+//
+// A live copy can also arrive after the import. The key's [ImportLedger] detects that: see import_live_copy.go.
+
 // ImportType is the type of a message that carries historical events of one key, and
 // ImportName the name under which it is listed among events.
 const (

@@ -10,8 +10,8 @@ import (
 // A live copy of an imported event feeds conditions at the imported event's position, so it is deduplicated
 // like a repeated import.
 
-// Imported sets the ledger of the current key, until the next [Evaluator.Begin].
-func (e *Evaluator) Imported(l *ImportLedger) { e.ledger = l }
+// SetLedger sets the ledger of the current key, until the next [Evaluator.Begin].
+func (e *Evaluator) SetLedger(l *ImportLedger) { e.ledger = l }
 
 // Ledger returns the ledger of the current key, with the changes of this step.
 func (e *Evaluator) Ledger() *ImportLedger { return e.ledger }
@@ -31,10 +31,10 @@ func sameTimes(imported int64) (first, last int64) {
 	return imported - 500, imported + 999
 }
 
-// Recognize looks for the imported original of the event that [Evaluator.Count] takes next.
+// FindImported looks for the imported original of the event that [Evaluator.Count] takes next.
 // The id is the hash of its messageId, or 0. It returns the time at which the event counts and
 // the original's ledger entry, if there is one. The rejection says that the ledger cannot tell.
-func (e *Evaluator) Recognize(ev *Event, id uint64) (at int64, entry *ImportLedger, _ *membership.Rejection) {
+func (e *Evaluator) FindImported(ev *Event, id uint64) (at int64, entry *ImportLedger, _ *membership.Rejection) {
 	at, e.liveCopy = min(ev.Timestamp, e.now), nil
 	if e.ledger == nil {
 		return at, nil, nil

@@ -10,10 +10,10 @@ import (
 // A live copy of an imported event is not recognized on arrival if it has another key, or
 // if a backfill reads it. The two then meet when states are joined, and the copy is dropped.
 
-// JoinImports prepares [Evaluator.Join]: it merges the ledgers, and drops the live events of each
+// MergeImports prepares [Evaluator.MergeHistory]: it merges the ledgers, and drops the live events of each
 // side that the other has imported. Counted are the messageIds that the key has counted, as
 // hashes. The rejection says that some event may count twice.
-func (e *Evaluator) JoinImports(t *Transfer, counted []uint64) *membership.Rejection {
+func (e *Evaluator) MergeImports(t *Transfer, counted []uint64) *membership.Rejection {
 	own := e.ledger
 	if own == nil && t.Imports == nil || t.history == nil {
 		return nil

@@ -506,11 +506,6 @@ func (s *Sightings) Misreadings() (ds audience.Diagnostics) {
 	return ds.Sorted()
 }
 
-// MissedPaths is [Sightings.Misreadings], which include the pages that are recorded in another spelling.
-//
-// Deprecated: Use Misreadings.
-func (s *Sightings) MissedPaths() audience.Diagnostics { return s.Misreadings() }
-
 // IgnoreStrays leaves out the misreadings of a few values, which any page can send.
 func (s *Sightings) IgnoreStrays() {
 	for _, scope := range s.scopes() {

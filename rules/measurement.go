@@ -82,9 +82,9 @@ func (e *Evaluator) enroll(m *measurement) enrollment {
 	return en
 }
 
-// Bulk says whether the entries of the next evaluation come from a change of definitions or from
+// SetBulk says whether the entries of the next evaluation come from a change of definitions or from
 // imported history, so that no trigger sends them.
-func (e *Evaluator) Bulk(is bool) { e.waits.bulk = is }
+func (e *Evaluator) SetBulk(is bool) { e.waits.bulk = is }
 
 // isNewEntry reports whether a trigger sends the entry of a key that had a record.
 func (e *Evaluator) isNewEntry(was membershipState) bool {

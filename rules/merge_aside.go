@@ -5,12 +5,12 @@ import "github.com/usher-audiences/usher/rules/membership"
 // A history that follows a public link travels with its traits as the guest had them. Decoding distrusts them, so
 // no reader can take them for the user's, and keeps the trusted ones apart for [Transfer.TrustedTraits].
 
-// NewPublicPast is [NewPast] for a link that a public key requested. It applies [RuleSet.Distrust].
-func (rs *RuleSet) NewPublicPast(from membership.UserKey, l Link, history *State) *Transfer {
+// NewPublicHistory is [NewHistory] for a link that a public key requested. It applies [RuleSet.Distrust].
+func (rs *RuleSet) NewPublicHistory(from membership.UserKey, l Link, history *State) *Transfer {
 	traits := history.Traits
 	rs.Distrust(history)
 	history.Traits = traits
-	return NewPast(from, l, history)
+	return NewHistory(from, l, history)
 }
 
 // distrustTraits follows the decoding of a history.

@@ -26,7 +26,7 @@ func (e *Evaluator) Cut(since, at int64) *State {
 	} else {
 		older.moveLifecycles(e.state)
 	}
-	_ = e.Join(&Transfer{history: older}) // all traits fit, since they came from this state
+	_ = e.MergeHistory(&Transfer{history: older}) // all traits fit, since they came from this state
 	return history
 }
 
@@ -80,7 +80,7 @@ func (s *State) historyReaches(at int64) bool {
 // before the key's time takes none of that data.
 func (s *State) beganBy(at int64) bool { return len(s.sessions) == 0 || s.sessions[0].begin <= at }
 
-// Nothing reports whether [Evaluator.Divide] has left none of the history. A history whose conditions are all
+// Nothing reports whether [Evaluator.CutTransfer] has left none of the history. A history whose conditions are all
 // deleted is not empty: it still has the progress of its audiences.
 func (t *Transfer) Nothing() bool { return t.empty }
 
@@ -132,16 +132,16 @@ func (e *Evaluator) touchAfterMerge(before Traits) {
 	}
 }
 
-// Join is the receiver's half of an identity merge. It adds another key's history, so that conditions are
+// MergeHistory is the receiver's half of an identity merge. It adds another key's history, so that conditions are
 // evaluated on both together. If the other key was a member of an audience, this one enters at once, provided
 // that the rule is true of the merged history or the other's linger continues. The rejection lists the traits
 // that did not fit; it is nil if all did.
-func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
+func (e *Evaluator) MergeHistory(t *Transfer) *membership.Rejection {
 	history := t.history
 	st, before := e.state, e.state.Traits
 	e.noteInterrupted()
 	e.joinDedup(history)
-	e.Greet()
+	e.InitKey()
 	theirs := history.Traits.meantFor(before)
 	if t.From != "" { // otherwise Cut is restoring the key's own
 		theirs = e.withoutDeclined(theirs, before)
@@ -243,17 +243,17 @@ func (e *Evaluator) insertSorted(i int, o occurrence, values []any) {
 	e.put(i, at, o, values...)
 }
 
-// Alone runs happen on an empty state, and returns that state. It turns a late event or trait update into a
+// OnEmptyState runs happen on an empty state, and returns that state. It turns a late event or trait update into a
 // history that can be transferred.
-func (e *Evaluator) Alone(happen func()) *State {
+func (e *Evaluator) OnEmptyState(happen func()) *State {
 	st := e.withState(&State{known: true, inTransit: true}, happen)
 	st.records = slices.DeleteFunc(st.records, func(rec conditionRecord) bool { return e.set.conds[rec.cond].readsChange() })
 	return st
 }
 
-// Divide is [Evaluator.Cut] for the history of a transfer. It returns the removed part, or nil. The progress
+// CutTransfer is [Evaluator.Cut] for the history of a transfer. It returns the removed part, or nil. The progress
 // of audiences stays with the remainder, if there is one.
-func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
+func (e *Evaluator) CutTransfer(t *Transfer, since, at int64) (gone *State) {
 	if t.empty {
 		return nil
 	}
@@ -270,10 +270,10 @@ func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
 	return gone
 }
 
-// Halve shrinks a transfer that exceeds [TransferMax]. It drops the older half of its import ledger or, once
+// ShrinkTransfer shrinks a transfer that exceeds [TransferMax]. It drops the older half of its import ledger or, once
 // that is empty, of each condition's occurrences and slices, which makes them inexact. It reports whether it
 // dropped anything.
-func (e *Evaluator) Halve(t *Transfer) (halved bool) {
+func (e *Evaluator) ShrinkTransfer(t *Transfer) (halved bool) {
 	if t.history == nil {
 		return false
 	}
@@ -313,7 +313,7 @@ func (e *Evaluator) halveRecord(i int) (halved bool) {
 }
 
 // withState runs happen on another state, without making decisions. If happen panics, the evaluator returns
-// to its own state, which [Evaluator.Restore] can then restore.
+// to its own state, which [Evaluator.Rollback] can then restore.
 func (e *Evaluator) withState(st *State, happen func()) *State {
 	defer func(own *State) { e.state = own }(e.state)
 	e.state = st

@@ -10,7 +10,7 @@ import (
 // An identity merge moves an anonymous id's history to the user. The two keys may be in different partitions,
 // so they exchange transfers, which are log messages like every other input. The user's step for the
 // identifying call sends a link to the anonymous key. That key's step for the link cuts its history (see
-// [Evaluator.Cut]) and sends it to the user, who joins it (see [Evaluator.Join]).
+// [Evaluator.Cut]) and sends it to the user, who merges it (see [Evaluator.MergeHistory]).
 
 // TransferKind is the kind of a [Transfer].
 type TransferKind uint8
@@ -19,11 +19,11 @@ type TransferKind uint8
 const (
 	// LinkTransfer tells a key that it was merged into a user.
 	LinkTransfer TransferKind = iota + 1
-	// PastTransfer gives a user another key's history.
-	PastTransfer
-	// AnswerTransfer tells a user that no further history will arrive for a link: the link was empty,
+	// HistoryTransfer gives a user another key's history.
+	HistoryTransfer
+	// ResponseTransfer tells a user that no further history will arrive for a link: the link was empty,
 	// repeated or refused, or the histories before it were partial.
-	AnswerTransfer
+	ResponseTransfer
 	// CopyTransfer gives an entity the copy of a user's event. Link.At is its event time, and Link.Public
 	// says that its sender is not trusted.
 	CopyTransfer
@@ -59,9 +59,11 @@ type Transfer struct {
 	// Late marks a history that follows the main one: an event that occurred before the link but was ingested
 	// after it.
 	Late bool
-	// Partial marks a history whose sender still waits for another id's. An AnswerTransfer follows; a
-	// complete history is itself the response to its link. On a link, it says that the user withholds its
-	// repetitions. On a response, it tells that user to stop.
+	// Partial has one meaning for each kind. actors/session/merge_transfer.go names them.
+	//
+	//   - On a history: the sender still waits for another id's history, so a ResponseTransfer will follow.
+	//   - On a link: it is a standing link, which the user will not repeat for each call.
+	//   - On a response: the standing link has ended, so the user must send links again.
 	Partial bool
 	// Rename marks a link whose key was the previousId of a server's alias call.
 	Rename bool
@@ -193,7 +195,7 @@ func DecodeMovedEnrollment(payload []byte, firstRevision, measurement uint64, wi
 	r := NewSnapshotReader(payload)
 	t := &Transfer{empty: true}
 	t.readHead(r)
-	if t.Kind != PastTransfer {
+	if t.Kind != HistoryTransfer {
 		return nil, Enrollment{}
 	}
 	t.readCounted(r)
@@ -332,7 +334,7 @@ func transferFields(version uint64) int {
 	return 15
 }
 
-// NewPast returns the transfer of a history along a link.
-func NewPast(from membership.UserKey, l Link, history *State) *Transfer {
-	return &Transfer{Kind: PastTransfer, To: l.User, From: from, Link: l, history: history}
+// NewHistory returns the transfer of a history along a link.
+func NewHistory(from membership.UserKey, l Link, history *State) *Transfer {
+	return &Transfer{Kind: HistoryTransfer, To: l.User, From: from, Link: l, history: history}
 }

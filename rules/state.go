@@ -20,8 +20,8 @@ type State struct {
 	// Traits is the trait cache: the latest value of each trait, as the log delivered it.
 	Traits Traits
 
-	known bool // some message has reached the key: see [Evaluator.Greet]
-	// identified is set if the key is a user id: see [Evaluator.Identified]. It is not stored.
+	known bool // some message has reached the key: see [Evaluator.InitKey]
+	// identified is set if the key is a user id: see [Evaluator.SetIdentified]. It is not stored.
 	identified bool
 	// inTransit marks a temporary state that will be merged into one whose sessions may reach further back,
 	// by an identity merge or a backfill. It is not stored.

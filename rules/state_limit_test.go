@@ -161,7 +161,7 @@ func (b *bounded) feed(at, occurred int64, text string) membership.Reason {
 		b.ev.Evaluate()
 	}
 	b.ev.At(at)
-	b.ev.Greet()
+	b.ev.InitKey()
 	b.ev.Count(ev, b.seq, 0, at-occurred < idle)
 	b.ev.Evaluate()
 	return b.ev.reason(0)

@@ -69,9 +69,9 @@ func (s *State) HasServerTraits() bool {
 
 func (t *trait) fromServer() bool { return !t.public && t.value != nil && t.mark != pageWithdrawal }
 
-// Dismiss returns an exit for each membership, in the order of evaluation. The exits have
+// ExitAll returns an exit for each membership, in the order of evaluation. The exits have
 // no reasons. The caller reads their data, and then calls [Evaluator.Forget].
-func (e *Evaluator) Dismiss() []Change {
+func (e *Evaluator) ExitAll() []Change {
 	e.changes = e.changes[:0]
 	for _, rec := range e.state.members {
 		if a := e.set.decisions[rec.decision].audience; rec.member && a.Definition != nil {

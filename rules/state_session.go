@@ -292,11 +292,11 @@ func (s *State) finalSessionEnd(idle audience.Millis, now int64) int64 {
 	return firstInstant
 }
 
-// Visits returns the key's number of sessions.
-func (s *State) Visits() int { return s.sessionCount() }
+// SessionCount returns the key's number of sessions.
+func (s *State) SessionCount() int { return s.sessionCount() }
 
-// LatestVisit returns the id of the latest session, empty before the first.
-func (s *State) LatestVisit() string {
+// LatestSessionID returns the id of the latest session, empty before the first.
+func (s *State) LatestSessionID() string {
 	if n := len(s.sessions); n > 0 {
 		return s.sessions[n-1].sessionID()
 	}

@@ -42,7 +42,7 @@ func (l *sessionUser) after(gap int64, happen func()) membership.Reason {
 		l.ev.Evaluate()
 	}
 	l.ev.At(l.now)
-	l.ev.Greet()
+	l.ev.InitKey()
 	happen()
 	l.ev.Evaluate()
 	return l.ev.reason(0)

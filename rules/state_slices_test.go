@@ -81,7 +81,7 @@ func (k *slicedKey) count(name string, at int64) {
 	}
 	ev.Timestamp = at
 	k.seq++
-	k.begin().Greet()
+	k.begin().InitKey()
 	k.ev.Count(ev, k.seq, 0, true)
 	k.ev.Evaluate()
 }
@@ -116,7 +116,7 @@ func (k *slicedKey) expect(n int, inexact bool) {
 func (k *slicedKey) cut(at int64) []byte {
 	history := k.begin().Cut(0, at)
 	k.ev.Evaluate()
-	return k.set.AppendTransfer(nil, NewPast("guest", Link{User: "u", At: at}, history))
+	return k.set.AppendTransfer(nil, NewHistory("guest", Link{User: "u", At: at}, history))
 }
 
 func (k *slicedKey) decode(payload []byte) *Transfer {
@@ -128,7 +128,7 @@ func (k *slicedKey) decode(payload []byte) *Transfer {
 }
 
 func (k *slicedKey) join(t *Transfer) {
-	_ = k.begin().Join(t) // there are no traits
+	_ = k.begin().MergeHistory(t) // there are no traits
 	k.ev.Evaluate()
 }
 
@@ -147,7 +147,12 @@ func (k *slicedKey) edit(to *RuleSet, replayed *slicedKey) {
 func (k *slicedKey) imports(minutes ...int64) { k.importsOf("A", minutes) }
 
 func (k *slicedKey) importsOf(name string, minutes []int64) {
-	cutoff := ImportCutoff{Before: k.now, Live: k.now}
+	k.importsBefore(k.now, name, minutes)
+}
+
+// importsBefore imports events into conditions that have counted live events since an instant.
+func (k *slicedKey) importsBefore(liveSince int64, name string, minutes []int64) {
+	cutoff := ImportCutoff{Before: liveSince, Live: liveSince}
 	for _, l := range k.set.Lookbacks() {
 		cutoff.Conditions = append(cutoff.Conditions, l.ID)
 	}
@@ -156,7 +161,7 @@ func (k *slicedKey) importsOf(name string, minutes []int64) {
 		at := membership.FormatTime(slicedStart + minute*minuteMs)
 		m.Events = append(m.Events, fmt.Sprintf(`{"event":%q,"timestamp":%q}`, name, at))
 	}
-	k.begin().Imported(k.ledger)
+	k.begin().SetLedger(k.ledger)
 	im := k.ev.Import(m)
 	for _, ok := im.Next(); ok; _, ok = im.Next() {
 		im.Count()
@@ -336,6 +341,22 @@ func minutesFrom(first int64, n int) (minutes []int64) {
 	return minutes
 }
 
+// TestImportCountsEachOrderOnce is the example of import.go, with slicedStart as 10:00.
+func TestImportCountsEachOrderOnce(t *testing.T) {
+	t.Parallel()
+	ann := newSlicedKey(t, counting(t, 1, "Order", "7d"), 0)
+	ann.now = slicedStart + minuteMs
+	ann.count("Order", slicedStart-minuteMs)
+	ann.now = slicedStart + 5*minuteMs
+	ann.count("Order", ann.now)
+	ann.expect(2, false)
+	for _, minute := range []int64{60, 90} {
+		ann.now = slicedStart + minute*minuteMs
+		ann.importsBefore(slicedStart, "Order", []int64{-60, -1, 5})
+		ann.expect(3, false)
+	}
+}
+
 func TestImportsCountOnceBesideSlices(t *testing.T) {
 	t.Parallel()
 	k := newSlicedKey(t, counting(t, 1, "A", "7d"), 0)
@@ -453,7 +474,7 @@ func TestHalveDropsTheOlderSlices(t *testing.T) {
 	set := counting(t, 1, "A", "7d")
 	guest := newSlicedKey(t, set, 1000).send("A", 100)
 	transfer := guest.decode(guest.cut(guest.now))
-	for guest.begin().Halve(transfer) {
+	for guest.begin().ShrinkTransfer(transfer) {
 	}
 	user := newSlicedKey(t, set, 0)
 	user.now = guest.now
@@ -481,7 +502,7 @@ func TestRestoreUndoesAFold(t *testing.T) {
 	}
 	for range 40 {
 		before := encoded()
-		k.send("A", 1).ev.Restore()
+		k.send("A", 1).ev.Rollback()
 		if !bytes.Equal(encoded(), before) {
 			t.Fatalf("the state changed at %d", k.now)
 		}

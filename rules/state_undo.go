@@ -25,7 +25,7 @@ type edit struct {
 	put, gone int
 }
 
-// save records the state that [Evaluator.Restore] returns to.
+// save records the state that [Evaluator.Rollback] returns to.
 func (e *Evaluator) save() {
 	st, u := e.state, &e.undo
 	e.saved.copyRecords(st)
@@ -49,7 +49,7 @@ func (e *Evaluator) Try(run func()) {
 	summaries := e.state.summaries
 	e.state.summaries = nil // they must not see a later time
 	defer func() {
-		e.Restore()
+		e.Rollback()
 		e.state.summaries = summaries
 	}()
 	run()

@@ -52,7 +52,7 @@ func (r dice) valueStep(t *testing.T, set *RuleSet, at int64, seq uint64) func(*
 	public := r.IntN(2) == 0
 	return func(e *Evaluator) {
 		e.Count(ev, seq, 0, true)
-		_ = e.Merge(ev.Traits, public, ev.Timestamp, seq, 0) // they are far below their limit
+		_ = e.Update(&TraitUpdate{Traits: ev.Traits, Public: public}, ev.Timestamp, seq, 0) // they are far below their limit
 	}
 }
 
@@ -147,7 +147,7 @@ func TestOrdinaryEventsDoNotReadLargeValues(t *testing.T) {
 			s.ev.At(1_800_000_000_000 + int64(seq))
 			ev.Timestamp = s.ev.now
 			s.ev.Count(ev, seq, 0, true)
-			if rejection := s.ev.Merge(ev.Traits, true, ev.Timestamp, seq, 0); rejection != nil {
+			if rejection := s.ev.Update(&TraitUpdate{Traits: ev.Traits, Public: true}, ev.Timestamp, seq, 0); rejection != nil {
 				t.Fatal(rejection)
 			}
 			s.ev.Evaluate()
@@ -160,7 +160,7 @@ func TestOrdinaryEventsDoNotReadLargeValues(t *testing.T) {
 			send(`"event":"A","properties":{"p":"a"}`)
 			send(`"type":"identify","traits":{"plan":1}`)
 			s.ev.Begin(s.st, "u", set, idle)
-			s.ev.Restore() // as after a rejected message
+			s.ev.Rollback() // as after a rejected message
 		})
 	}
 	if small, large := allocations(2), allocations(800); large > 2*small {
@@ -186,15 +186,15 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 		want := modelMerge(models[user], update, p, public)
 		e.Begin(&states[user], "u", set, idle)
 		e.At(p.ingested)
-		if rejection := e.Merge(update, public, p.at, seq, 0); (rejection != nil) != (want == nil) {
+		if rejection := e.Update(&TraitUpdate{Traits: update, Public: public}, p.at, seq, 0); (rejection != nil) != (want == nil) {
 			t.Fatalf("update %d: got the rejection %v", seq, rejection)
 		}
 		switch {
 		case want == nil:
 			rejections++
-			e.Restore()
+			e.Rollback()
 		case r.IntN(8) == 0:
-			e.Restore()
+			e.Rollback()
 		default:
 			if len(want) < len(models[user]) {
 				evictions++
@@ -249,8 +249,8 @@ func TestReusedTraitsRenewTheirTimelines(t *testing.T) {
 		at++
 		s.ev.Begin(s.st, "u", set, idle)
 		s.ev.At(at)
-		s.ev.Greet()
-		if rejection := s.ev.Merge(traits, false, at, 0, 0); rejection != nil {
+		s.ev.InitKey()
+		if rejection := s.ev.Update(&TraitUpdate{Traits: traits}, at, 0, 0); rejection != nil {
 			t.Fatal(rejection)
 		}
 		s.ev.Evaluate()

@@ -16,8 +16,8 @@ func listEvaluator(tb testing.TB, condition string, list []any) *Evaluator {
 	e := NewEvaluator()
 	e.Begin(&State{}, "u", compileText(tb, "audience: a\nwhen: "+condition), 1000)
 	e.At(timelineStart)
-	e.Greet()
-	if rejection := e.Merge(map[string]any{"list": list}, false, timelineStart, 1, 0); rejection != nil {
+	e.InitKey()
+	if rejection := e.Update(&TraitUpdate{Traits: map[string]any{"list": list}}, timelineStart, 1, 0); rejection != nil {
 		tb.Fatal(rejection)
 	}
 	return e
@@ -48,7 +48,7 @@ func TestTimelineAgreesWithDirectEvaluation(t *testing.T) {
 		for now := int64(timelineStart); now < timelineStart+450; now++ {
 			e.At(now)
 			if now == timelineStart+100 {
-				_ = e.Merge(map[string]any{"list": draw()}, false, now, 2, 0) // as large as the first
+				_ = e.Update(&TraitUpdate{Traits: map[string]any{"list": draw()}}, now, 2, 0) // as large as the first
 			}
 			holds, next := l.evaluate(e, 0)
 			v := l.value(e.state.Traits)
@@ -110,7 +110,7 @@ func TestCachedRowsInAttributes(t *testing.T) {
 - {attribute: due, value: {trait: list, some: {at: {within_next: 40ms}}}}
 - {audience: a, when: {attribute: due, some: {at: {within_next: 5ms}}, count: {eq: 5}}}`), 1000)
 	e.At(timelineStart)
-	e.Greet()
+	e.InitKey()
 	first := int64(0) // the earliest of 60 consecutive dates
 	for now := int64(timelineStart); now < timelineStart+300; now++ {
 		e.At(now)
@@ -121,7 +121,7 @@ func TestCachedRowsInAttributes(t *testing.T) {
 			for at := first; at < first+60; at++ {
 				list = append(list, map[string]any{"at": float64(at)})
 			}
-			_ = e.Merge(map[string]any{"list": list}, false, now, 1, 0) // far below the limit
+			_ = e.Update(&TraitUpdate{Traits: map[string]any{"list": list}}, now, 1, 0) // far below the limit
 		}
 		e.Evaluate()
 		ahead := func(span int64) int { return int(max(0, min(now+span, first+59)-max(now+1, first)+1)) }

@@ -159,8 +159,8 @@ func TestExpiryKeepsEnrollments(t *testing.T) {
 	r.send(10, rules.EventInput, `{"event":"Order","anonymousId":"a","properties":{"total":5}}`)
 	r.expired()
 	s := r.Session("a")
-	if e := s.Enrollments()["offer"]; e.Revenue != 5 || s.Silent() != membership.Never || len(s.View().Traits) > 0 {
-		t.Errorf("enrollment %+v, silent since %d, traits %v; want the conversion alone, kept from the purge", e, s.Silent(), s.View().Traits)
+	if e := s.Enrollments()["offer"]; e.Revenue != 5 || s.RetentionStart() != membership.Never || len(s.View().Traits) > 0 {
+		t.Errorf("enrollment %+v, silent since %d, traits %v; want the conversion alone, kept from the purge", e, s.RetentionStart(), s.View().Traits)
 	}
 }
 
@@ -170,8 +170,8 @@ func TestExpiredVisitorIsShownEmpty(t *testing.T) {
 	r.send(0, rules.EventInput, `{"event":"View","anonymousId":"a"}`)
 	r.expired()
 	s, expiry := r.Session("a"), retentionStart+2*oneDay
-	if s.Next() != membership.Never || s.Silent() != expiry-365*oneDay {
-		t.Errorf("deadline %d, silent since %d; want no timer, and the purge at the expiry", s.Next(), s.Silent())
+	if s.Next() != membership.Never || s.RetentionStart() != expiry-365*oneDay {
+		t.Errorf("deadline %d, silent since %d; want no timer, and the purge at the expiry", s.Next(), s.RetentionStart())
 	}
 	blank := session.New("a", r.Rules(), session.Config{})
 	for at, empty := range map[int64]bool{expiry - 1: false, expiry: true} {

@@ -1,5 +1,7 @@
 // Package partition is the state machine of one partition's owner.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // A [Machine] reads the partition's log, feeds each user's actor, stores the resulting
 // transitions, and saves snapshots and checkpoints. It only decides. Its driver carries out each
 // [Effect] and responds with the [Input] that the effect names. Responses may be late and in any

@@ -173,7 +173,7 @@ func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp
 // by a renamed id does not.
 func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
-	history := given.Kind == rules.PastTransfer || given.Kind == rules.AnswerTransfer // the latter is an empty one
+	history := given.Kind == rules.HistoryTransfer || given.Kind == rules.ResponseTransfer // the latter is an empty one
 	synced := given.Kind == rules.OwnedTransfer && given.From == ""
 	return erased && (given.Link.At <= t.LogTime || (history || synced) && !t.Open)
 }

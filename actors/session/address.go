@@ -39,7 +39,7 @@ func (s *Session) addressRecord() address.Record {
 	return *s.record
 }
 
-// addressSilent is [Session.Silent] for an address, which expires as soon as it is empty.
+// addressSilent is [Session.RetentionStart] for an address, which expires as soon as it is empty.
 func (s *Session) addressSilent() int64 {
 	if s.record != nil {
 		return membership.Never

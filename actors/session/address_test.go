@@ -219,11 +219,11 @@ func TestAddressExpiresOnlyWhenEmpty(t *testing.T) {
 	t.Parallel()
 	const to = "a@shop.example"
 	r := newAddressRun(t)
-	expiry := func() int64 { return r.load(addressKey(to)).Silent() + int64(r.cfg.Forget) }
+	expiry := func() int64 { return r.load(addressKey(to)).RetentionStart() + int64(r.cfg.Forget) }
 	r.changeAddress(to, address.Change{Block: true})
 	r.pass(1000)
-	if s := r.load(addressKey(to)); s.Silent() != membership.Never || r.status(to).BlockedAt == 0 {
-		t.Fatalf("after 1,000 days: got %+v, silent since %d; want a block that never expires", r.status(to), s.Silent())
+	if s := r.load(addressKey(to)); s.RetentionStart() != membership.Never || r.status(to).BlockedAt == 0 {
+		t.Fatalf("after 1,000 days: got %+v, silent since %d; want a block that never expires", r.status(to), s.RetentionStart())
 	}
 
 	until := r.at + 400*oneDay

@@ -86,7 +86,7 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalle
 }
 
 func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
-	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
+	bringsHistory := in.Kind == rules.TransferInput && isHistory(in.Transfer) && !in.Transfer.Nothing()
 	isPublicLink := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.LinkTransfer && in.Transfer.Link.Public
 	key, sessions := k.key, k.sessions
 	if in.Kind == rules.TraitsInput && r.standIn != nil {
@@ -98,7 +98,7 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 	limit := r.plan.Limit(r.reach, key)
 	for i, span := range r.plan.Spans {
 		span = min(span, limit)
-		if isHistory {
+		if bringsHistory {
 			if in.Transfer.Span != i || in.Transfer.Link.At <= r.reach.Since(span) {
 				continue // for another span, or recalled relative to an earlier change and too old
 			}

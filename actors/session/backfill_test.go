@@ -143,7 +143,7 @@ func TestRecalledForAnotherChange(t *testing.T) {
 				replay.Change(2, in.At, in.Seq)
 				continue
 			case "recalled":
-				in.Transfer = &rules.Transfer{Kind: rules.PastTransfer, To: "b", From: "d", Link: rules.Link{User: "b", At: recalled, Rank: recalled}}
+				in.Transfer = &rules.Transfer{Kind: rules.HistoryTransfer, To: "b", From: "d", Link: rules.Link{User: "b", At: recalled, Rank: recalled}}
 				if in.Transfer, err = set.DecodeRecorded(set.AppendTransfer(nil, in.Transfer), 2, 0); err != nil {
 					t.Fatal(err)
 				}

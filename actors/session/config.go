@@ -11,7 +11,7 @@ const idleDefault audience.Millis = 30 * 60 * 1000
 // Config holds the installation's settings for every user. The zero value is usable.
 type Config struct {
 	Idle audience.Millis // session timeout, from the last activity; default 30 minutes
-	// Forget is the retention of an inactive user's state; 0 means unlimited. See [Session.Silent]. Every
+	// Forget is the retention of an inactive user's state; 0 means unlimited. See [Session.RetentionStart]. Every
 	// caller that steps a key must use the same value.
 	Forget audience.Millis
 	// NoActivity names events that neither start nor extend a session, such as a background tab's heartbeat.

@@ -1,5 +1,7 @@
 // Package session is the state machine of one user: Step(Input) Output.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // A [Session] is the whole user state, not one visit: the browsing sessions, traits, identity links, recent
 // messageIds, the state of each condition, and the memberships. [Session.Step] first fires every deadline at
 // or before the input's ingestion time, in order, and stamps each evaluation with its exact deadline. It then

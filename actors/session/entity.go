@@ -115,7 +115,7 @@ func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 			return st.applyCopy(t, entity)
 		}
 	case entity != nil:
-		if t.Kind == rules.LinkTransfer && t.From != t.To {
+		if isLink(t) {
 			st.respond(linkRef{t.From, t.Link.At})
 		}
 	case t.Kind == rules.OwnedTransfer:

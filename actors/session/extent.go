@@ -10,7 +10,7 @@ func (s *Session) Extent(in *rules.Input) rules.Extent {
 	}
 	x.Merged = ls.mergedKeys
 	if in.Transfer != nil {
-		received := len(ls.mergedKeys) > 0 || in.Transfer.Kind == rules.PastTransfer
+		received := len(ls.mergedKeys) > 0 || isHistory(in.Transfer)
 		if received && len(ls.known) > 0 || len(ls.mergedKeys) == linksMax {
 			x.Unlisted = in.At
 		}

@@ -18,7 +18,7 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 		return nil
 	}
 	st.beginImport()
-	st.release()
+	st.endStandingLink()
 	if e.Import.More {
 		st.await(rest)
 		s.wait.until = st.in.At + rules.MergeTimeout // await has just copied it
@@ -43,7 +43,7 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 			st.forwardRenamed(newest, st.in.At)
 		}
 		s.recordIDs(e.UserID, e.AnonymousID)
-		st.ev.Greet()
+		st.ev.InitKey()
 	}
 	st.evaluate(st.onMessage(membership.CauseImport))
 	if !e.Import.More {
@@ -55,7 +55,7 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 // beginImport attributes the input's transitions, also the delayed ones, to an import.
 func (st *step) beginImport() {
 	st.importing = true
-	st.ev.Attribute(rules.ImportWait)
+	st.ev.SetWaitCause(rules.ImportWait)
 }
 
 // importedHistory is the events of an import message that belong to a link's user.
@@ -79,7 +79,7 @@ func (st *step) countLinked(im *rules.Importer) (histories []importedHistory) {
 		if !merged {
 			until = ls.droppedUntil
 		}
-		history := st.ev.Alone(func() {
+		history := st.ev.OnEmptyState(func() {
 			for at, ok := im.Next(); ok && at <= until; at, ok = im.Next() {
 				last = at
 				im.Count()
@@ -92,14 +92,14 @@ func (st *step) countLinked(im *rules.Importer) (histories []importedHistory) {
 	return histories
 }
 
-// recognize is [rules.Evaluator.Recognize]. A call that sets traits or merges ids is never
+// findImported is [rules.Evaluator.FindImported]. A call that sets traits or merges ids is never
 // refused, but only listed.
-func (st *step) recognize(e *rules.Event) (at int64, original *rules.ImportLedger, refused *membership.Rejection) {
+func (st *step) findImported(e *rules.Event) (at int64, original *rules.ImportLedger, refused *membership.Rejection) {
 	id := uint64(0)
 	if e.MessageID != "" && st.s.imported != nil {
 		id = hashID(e.MessageID)
 	}
-	at, original, refused = st.ev.Recognize(e, id)
+	at, original, refused = st.ev.FindImported(e, id)
 	if refused != nil && (e.Call == audience.Identify || e.Call == audience.Alias) {
 		st.rejected, refused = refused, nil
 	}

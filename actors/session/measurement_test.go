@@ -163,8 +163,8 @@ func TestEnrollmentOutlivesExpiry(t *testing.T) {
 		r.now = s.Next() - 1
 		r.step("held4", rules.Input{Kind: rules.TickInput})
 	}
-	if s := r.sessions["held4"]; r.now != heard+offerExpiry || s.Silent() != membership.Never || bytes.Contains(s.Encode(nil), []byte("example.com")) {
-		t.Errorf("%d ms later: silent since %d, with %q", r.now-heard, s.Silent(), s.Encode(nil))
+	if s := r.sessions["held4"]; r.now != heard+offerExpiry || s.RetentionStart() != membership.Never || bytes.Contains(s.Encode(nil), []byte("example.com")) {
+		t.Errorf("%d ms later: silent since %d, with %q", r.now-heard, s.RetentionStart(), s.Encode(nil))
 	}
 	if got := hex.EncodeToString(r.sessions["held4"].Encode(nil)); got != expiredSnapshot {
 		t.Errorf("the stored format has changed: %s", got)
@@ -173,7 +173,7 @@ func TestEnrollmentOutlivesExpiry(t *testing.T) {
 	r.deliver()
 	r.send(`{"userId":"treated4","event":"Viewed"}`)
 	r.expect()
-	if got := r.enrollment("treated4"); got != want || want.Revenue != 5 || r.sessions["held4"].Silent() == membership.Never {
+	if got := r.enrollment("treated4"); got != want || want.Revenue != 5 || r.sessions["held4"].RetentionStart() == membership.Never {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

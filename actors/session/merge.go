@@ -9,6 +9,22 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An identity merge moves a guest's history to a user. For example, in TestTourOfOneSignIn the audience buyer needs an
+// order, and coupon needs the free plan and no order:
+//
+//	10:00  a1   The guest orders, and enters buyer.
+//	10:05  ann  An identify call sets her plan to free, and names a1. She postpones her decisions (awaitMerges),
+//	            and sends a1 a link: "What you did up to 10:05 is mine" (sendLinks).
+//	10:05  a1   It stores the link, sends the order to ann, and exits buyer (handOver).
+//	10:05  ann  She adds the order to her state (mergeHistory), and only now decides (applyResponse).
+//
+// So ann enters buyer. Without the wait, she would also have entered coupon for a moment.
+//
+// The stored link lets a1 sort the events that arrive afterwards. One that happened at 10:00 goes on to ann
+// (forwardLate). One that happened at 10:09 stays with a1, because somebody else may be using the device.
+//
+// docs/internals/sign-in.md continues with a chain of sign-ins and a missing response.
+
 // linksMax is the number of links that a key remembers. The oldest are dropped.
 const linksMax = 32
 
@@ -229,7 +245,13 @@ func (st *step) awaitMerges(e *rules.Event, eventTime int64) (others []membershi
 func (st *step) sendLinks(e *rules.Event, others []membership.UserKey, eventTime int64) {
 	l := rules.Link{User: st.s.key, At: eventTime, Public: e.Public}
 	for _, key := range others {
-		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key), Partial: repeatable(e)})
+		if repeatable(e) {
+			st.send(newStandingLink(key, l))
+			continue
+		}
+		t := newLink(key, l)
+		t.Rename = renames(e, key)
+		st.send(t)
 	}
 }
 
@@ -237,10 +259,10 @@ func (st *step) sendLinks(e *rules.Event, others []membership.UserKey, eventTime
 const transferInitial = 96
 
 func (st *step) send(t *rules.Transfer) {
-	t.Imported = st.importing && t.Kind != rules.AnswerTransfer
+	t.Imported = st.importing && t.Kind != rules.ResponseTransfer
 	t.Overdue = st.s.marksOverdue(t)
 	payload := st.s.set.AppendTransfer(make([]byte, 0, transferInitial+len(t.Body())), t)
-	for len(payload) > rules.TransferMax && st.ev.Halve(t) {
+	for len(payload) > rules.TransferMax && st.ev.ShrinkTransfer(t) {
 		payload = st.s.set.AppendTransfer(payload[:0], t)
 	}
 	st.transfers = append(st.transfers, rules.EncodedTransfer{To: t.To, Payload: payload})
@@ -252,14 +274,14 @@ func (st *step) send(t *rules.Transfer) {
 func (st *step) forwardLate(eventTime int64, messageID string, original *rules.ImportLedger, apply func()) bool {
 	l, outgoing, merged := st.s.links().follow(st.s.key, eventTime, route{})
 	if !merged || st.s.without&RuleLate != 0 {
-		st.releaseFor(eventTime)
+		st.endStandingLinkFor(eventTime)
 		return false
 	}
 	var counted []uint64
 	if messageID != "" {
 		counted = []uint64{hashID(messageID)}
 	}
-	st.sendHistory(st.ev.Alone(apply), l, outgoing, counted, original, true)
+	st.sendHistory(st.ev.OnEmptyState(apply), l, outgoing, counted, original, true)
 	return true
 }
 
@@ -268,40 +290,41 @@ func (st *step) sendHistory(history *rules.State, l rules.Link, outgoing route, 
 	if history == nil {
 		return
 	}
-	newPast := rules.NewPast
-	if l.Public {
-		newPast = st.s.set.NewPublicPast
+	var t *rules.Transfer
+	if st.deferResponse(l) {
+		t = st.s.newPartialHistory(l, history)
+	} else {
+		t = st.s.newHistory(l, history)
 	}
-	t := newPast(st.s.key, l, history)
-	t.Counted, t.Late, t.Passed = counted, late, outgoing.passed[:len(outgoing.passed)-1]
-	t.Partial, t.Imports = st.deferResponse(l), imports
+	t.Counted, t.Imports, t.Late = counted, imports, late
+	t.Passed = outgoing.passed[:len(outgoing.passed)-1]
 	st.send(t)
 }
 
-// applyTransfer applies a transfer.
+// applyTransfer applies a transfer of an identity merge. merge_transfer.go says what each one means.
 func (st *step) applyTransfer(t *rules.Transfer) {
 	from := linkRef{t.From, t.Link.At}
 	switch {
-	case t.Kind == rules.LinkTransfer && t.From == t.To:
+	case isSelfLink(t):
 		st.trackOverdue(t)
 		st.applySelfLink(t.Link)
-	case t.Kind == rules.LinkTransfer:
+	case isLink(t):
 		if !st.applyLink(t) && !st.deferResponse(t.Link) {
 			st.respond(from)
 		}
 		st.noteLink(t)
-	case t.Kind == rules.AnswerTransfer && t.Partial:
-		st.applyRelease(t)
-	case t.Kind == rules.AnswerTransfer:
+	case endsStandingLink(t):
+		st.applyStandingLinkEnd(t)
+	case isResponse(t):
 		st.trackOverdue(t)
 		st.applyResponse(from)
-	case t.Recalled:
+	case t.Recalled: // a history from a backfill, for which nobody waits
 		st.mergeHistory(t)
-	case t.Partial:
+	case isPartialHistory(t):
 		st.trackOverdue(t)
 		st.await(from)
 		st.mergeHistory(t)
-	default:
+	default: // a complete history
 		st.trackOverdue(t)
 		st.mergeHistory(t)
 		st.applyResponse(from)
@@ -315,19 +338,21 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 	if t.Recalled && (!s.state.Known() || s.retention > 0 && st.in.At-t.Link.At >= int64(s.retention)) {
 		return // it may be a duplicate of history that has expired together with its links
 	}
-	if t = t.For(s.set); s.without&RuleOvertaken != 0 {
+	t = t.For(s.set)
+	if s.without&RuleOvertaken != 0 {
 		t = t.Heirless(s.set)
 	}
 	if known := s.links().known; t.Recalled && len(known) > 0 {
 		// Events from before the key's last rename may also be duplicates, whose originals were forwarded.
-		st.ev.Divide(t, 0, known[len(known)-1].At)
+		st.ev.CutTransfer(t, 0, known[len(known)-1].At)
 	}
 	if !t.Recalled {
-		st.release()
+		st.endStandingLink()
 		s.dropPublicLinks()
 		s.recordIDs(string(s.key), "")
 	}
-	if s.observeRank(t.Link.Rank); !t.Recalled {
+	s.observeRank(t.Link.Rank)
+	if !t.Recalled {
 		st.forwardRenamed(t.Link.At, t.Link.At)
 	}
 	ls := s.links()
@@ -335,15 +360,16 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 	if s.without&RuleRank != 0 {
 		incoming = route{}
 	}
-	overlap := st.ev.JoinImports(t, s.messageIDs.hashes)
+	overlap := st.ev.MergeImports(t, s.messageIDs.hashes)
 	for _, l := range ls.known {
 		if outgoing, follows := incoming.extend(s.key, l); follows && !t.Recalled {
-			st.sendHistory(st.ev.Divide(t, ls.droppedUntil, l.At), l, outgoing, t.Counted, t.Imports.Between(ls.droppedUntil, l.At), t.Late)
+			st.sendHistory(st.ev.CutTransfer(t, ls.droppedUntil, l.At), l, outgoing, t.Counted, t.Imports.Between(ls.droppedUntil, l.At), t.Late)
 		}
 	}
 	s.messageIDs.hashes = slices.Clone(s.messageIDs.hashes) // a rollback can undo only one add in place
 	s.messageIDs.addNew(t.Counted)
-	if st.rejected = overlap; t.Nothing() {
+	st.rejected = overlap
+	if t.Nothing() {
 		return
 	}
 	if !t.Recalled {
@@ -352,18 +378,19 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 	old := !t.Late && st.imported(t.Link.At)
 	switch {
 	case t.Recalled:
-		st.ev.Attribute(rules.RuleChangeWait)
+		st.ev.SetWaitCause(rules.RuleChangeWait)
 	case old && !st.importing:
-		st.ev.Attribute(rules.OldEventWait)
+		st.ev.SetWaitCause(rules.OldEventWait)
 	}
-	st.rejected = cmp.Or(st.ev.Join(t), overlap)
+	st.rejected = cmp.Or(st.ev.MergeHistory(t), overlap)
 	st.setAside(t)
 	on := st.onMessage(membership.CauseMerge)
 	if t.Late {
 		on.cause = membership.CauseEvent
 	}
 	on.imported = old
-	if on.other = t.From; t.Recalled && s.wait != nil {
+	on.other = t.From
+	if t.Recalled && s.wait != nil {
 		on.trigger = trigger{} // the pending merge keeps its own cause
 	}
 	st.evaluate(on)
@@ -409,7 +436,8 @@ func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
 		s.messageIDs = dedupRing{}
 	}
 	on := st.onMessage(membership.CauseMerge)
-	if on.other = l.User; history == nil && s.wait != nil {
+	on.other = l.User
+	if history == nil && s.wait != nil {
 		on.trigger = trigger{} // nothing was merged
 	}
 	st.evaluate(on)
@@ -419,7 +447,8 @@ func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
 // addLink ranks a link (rule 17) and stores it.
 func (s *Session) addLink(l rules.Link) rules.Link {
 	ls := s.links()
-	if l.Rank = l.At; l.At < ls.rank {
+	l.Rank = l.At
+	if l.At < ls.rank {
 		l.Rank = ls.rank + 1
 	}
 	ls.aside = aside{} // see setsAside

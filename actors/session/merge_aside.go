@@ -127,9 +127,9 @@ func (st *step) joinAside(guest membership.UserKey) (joined bool) {
 		if len(covered) == 0 {
 			continue
 		}
-		t := rules.NewPast(guest, rules.Link{User: st.s.key, At: server.at}, &rules.State{Traits: covered})
+		t := rules.NewHistory(guest, rules.Link{User: st.s.key, At: server.at}, &rules.State{Traits: covered})
 		t.Late = true // like a late trait update, it has no memberships
-		st.rejected = cmp.Or(st.rejected, st.ev.Join(t))
+		st.rejected = cmp.Or(st.rejected, st.ev.MergeHistory(t))
 		joined = true
 	}
 	a.byPage = kept

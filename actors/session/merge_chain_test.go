@@ -60,7 +60,7 @@ func (c *chain) log(key membership.UserKey, in rules.Input) {
 		}
 		c.given = append(c.given, given)
 	}
-	if given := in.Transfer; given != nil && given.Kind == rules.PastTransfer { // a backfill reads only that it arrived
+	if given := in.Transfer; given != nil && given.Kind == rules.HistoryTransfer { // a backfill reads only that it arrived
 		head, err := rules.DecodeHead(c.after.AppendTransfer(nil, given))
 		if err != nil {
 			c.t.Fatal(err)

@@ -42,7 +42,7 @@ func (st *step) trackOverdue(t *rules.Transfer) {
 	switch i := slices.Index(o.refs, from); {
 	case t.Overdue:
 		st.s.setOverdue(withRef(o.refs, from), st.in.At)
-	case i >= 0 && !t.Partial:
+	case i >= 0 && !isPartialHistory(t):
 		st.s.setOverdue(slices.Delete(slices.Clone(o.refs), i, i+1), o.since)
 	}
 }
@@ -59,8 +59,7 @@ func (s *Session) setOverdue(refs []linkRef, since int64) {
 // marksOverdue reports whether a transfer must say that the key has overdue links. Those to its recipient do not
 // count, or the two would keep each other's links overdue.
 func (s *Session) marksOverdue(t *rules.Transfer) bool {
-	isResponse := t.Kind == rules.AnswerTransfer && !t.Partial
-	if t.Kind != rules.PastTransfer && !isResponse {
+	if !isHistory(t) && !isResponse(t) {
 		return false
 	}
 	return slices.ContainsFunc(s.links().overdue.refs, func(ref linkRef) bool { return ref.key != t.To })

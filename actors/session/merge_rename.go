@@ -57,7 +57,7 @@ func (st *step) forwardRenamed(at, until int64) {
 		return
 	}
 	st.await(linkRef{s.key, until})
-	st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: rules.Link{User: ls.rename.to, At: until}})
+	st.send(newSelfLink(s.key, rules.Link{User: ls.rename.to, At: until}))
 }
 
 // applySelfLink handles a link that the key wrote to its own log.

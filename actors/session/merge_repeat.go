@@ -9,12 +9,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// With Config.LinkCalls, nearly every call repeats a link to an id that has nothing to merge. So such a call's
-// link is a standing one, marked as partial, and the user withholds its repetitions for one session timeout.
-// The id releases the user with a partial response as soon as it holds any data, or is linked to another user.
-// The user then sends the latest withheld link, and its next call links as usual.
+// With Config.LinkCalls, every click of Ann names her device a1, which has nothing more to merge after the first
+// one. So only the first click sends a1 a link. It is a standing link: for one session timeout, Ann withholds the
+// links of her further clicks, and only notes the time of the latest.
 //
-// The timeout bounds the delay of a merge if the id cannot release the user, because it was erased.
+// If a1 then gets an anonymous event, or Bob signs in on it, a1 ends the standing link: it tells Ann to send links
+// again. She sends the latest one that she withheld, and her next click links as usual.
+//
+// If a1 was erased, it no longer knows that it must tell Ann. The timeout bounds the delay of the next merge then.
 
 // standingMax is the number of a user's standing links. The oldest are ended.
 const standingMax = 8
@@ -61,12 +63,12 @@ func (st *step) withhold(key membership.UserKey, public bool, eventTime int64) b
 // because its call was evaluated long ago.
 func (st *step) sendWithheld(l standingLink) {
 	if l.latest > l.at {
-		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: l.key, From: st.s.key, Link: rules.Link{User: st.s.key, At: l.latest, Public: l.public}})
+		st.send(newLink(l.key, rules.Link{User: st.s.key, At: l.latest, Public: l.public}))
 	}
 }
 
-// applyRelease ends the standing links to an id, and then responds to it. See [step.release].
-func (st *step) applyRelease(t *rules.Transfer) {
+// applyStandingLinkEnd ends the standing links to an id, and then responds to it. See [step.endStandingLink].
+func (st *step) applyStandingLinkEnd(t *rules.Transfer) {
 	ls := st.s.links()
 	var ended, kept []standingLink
 	for _, l := range ls.standing {
@@ -85,60 +87,59 @@ func (st *step) applyRelease(t *rules.Transfer) {
 	for _, l := range ended {
 		st.sendWithheld(l)
 	}
-	if t.Link.Rank > 0 {
-		st.respond(linkRef{t.From, t.Link.Rank})
+	if awaitedAt := t.Link.Rank; awaitedAt > 0 {
+		st.respond(linkRef{t.From, awaitedAt})
 	}
 }
 
-// noteLink follows the handling of a link from a user. It releases any other user. It records a standing link
-// if the link is the key's latest and has left it empty, and otherwise releases that user too.
+// noteLink follows the handling of a link from a user. It ends any other user's standing link. A new standing
+// link is kept if it is the key's latest link and has left the key empty. Otherwise it ends at once.
 func (st *step) noteLink(t *rules.Transfer) {
 	s, ref := st.s, linkRef{t.Link.User, t.Link.At}
 	if s.links().withholder.key != ref.key {
-		st.release()
+		st.endStandingLink()
 	}
-	if !t.Partial {
+	if !isStandingLink(t) {
 		return
 	}
 	ls := s.links()
 	ls.withholder, s.linked = ref, &ls
 	if s.userID != "" || s.state.Known() || ls.latest() != ref.at || s.SignedInAs() != ref.key {
-		st.release()
+		st.endStandingLink()
 	}
 }
 
-// release tells the user with a standing link, if there is one, to stop withholding.
-func (st *step) release() { st.sendRelease(0) }
+// endStandingLink tells the user with a standing link, if there is one, to stop withholding.
+func (st *step) endStandingLink() { st.sendStandingLinkEnd(0) }
 
-// releaseFor is [step.release] for a message that the key keeps. If a withheld link may cover the message's
-// event time, the key defers its decisions, so that it enters no audience on an event that belongs to the user.
-func (st *step) releaseFor(eventTime int64) {
+// endStandingLinkFor is [step.endStandingLink] for a message that the key keeps. If a withheld link may cover the
+// message's event time, the key defers its decisions, so that it enters no audience on the user's event.
+func (st *step) endStandingLinkFor(eventTime int64) {
 	user := st.s.links().withholder
 	if user.key == "" || eventTime <= 0 || eventTime-user.at >= int64(st.s.idle) {
-		st.release()
+		st.endStandingLink()
 		return
 	}
 	ref := linkRef{user.key, eventTime}
 	if w := st.s.wait; w != nil && slices.Contains(w.awaited, ref) {
-		// The message merges that user into this key. A response to the release would pass for the one to
-		// the link, and end the wait before the user's history arrives.
-		st.release()
+		// The message merges that user into this key. A response to the standing link's end would pass for
+		// the one to the message's link, and end the wait before the user's history arrives.
+		st.endStandingLink()
 		return
 	}
 	st.await(ref)
-	st.sendRelease(eventTime)
+	st.sendStandingLinkEnd(eventTime)
 }
 
-// sendRelease sends the release. It has the standing link's instant, so that a user who was erased since drops
-// it (rule 19). Its rank is the instant that the user's response must name, or 0 if none is awaited.
-func (st *step) sendRelease(awaitedAt int64) {
+// sendStandingLinkEnd forgets the standing link, if there is one, and sends [newStandingLinkEnd] to its user.
+func (st *step) sendStandingLinkEnd(awaitedAt int64) {
 	if st.s.links().withholder.key == "" {
 		return
 	}
 	ls := st.s.links() // escapes, so it is declared only here
 	user := ls.withholder
 	ls.withholder, st.s.linked = linkRef{}, &ls
-	st.send(&rules.Transfer{Kind: rules.AnswerTransfer, To: user.key, From: st.s.key, Link: rules.Link{User: user.key, At: user.at, Rank: awaitedAt}, Partial: true})
+	st.send(newStandingLinkEnd(st.s.key, user, awaitedAt))
 }
 
 // writeStanding writes the links' standing and withholder.

@@ -80,7 +80,7 @@ func (st *step) deferResponse(l rules.Link) bool {
 
 // respond notifies a link's user that no further history will follow.
 func (st *step) respond(ref linkRef) {
-	st.send(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
+	st.send(newResponse(st.s.key, ref))
 }
 
 // stopAwaiting stops waiting for a link. Decisions stay deferred until [step.applyResponse].
@@ -124,9 +124,9 @@ func (st *step) resume(e evaluation) {
 
 // decide evaluates the key, or defers that while it waits.
 func (st *step) decide(e *evaluation) []rules.Change {
-	st.ev.Identified(st.s.Identified())
+	st.ev.SetIdentified(st.s.Identified())
 	if st.s.wait == nil {
-		st.ev.Bulk(e.imported || e.cause == membership.CauseRuleChanged || e.cause == membership.CauseImport)
+		st.ev.SetBulk(e.imported || e.cause == membership.CauseRuleChanged || e.cause == membership.CauseImport)
 		return st.ev.Evaluate()
 	}
 	w := *st.s.wait

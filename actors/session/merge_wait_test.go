@@ -28,7 +28,7 @@ func pasts(t *testing.T, out session.Output) (n int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if head.Kind == rules.PastTransfer {
+		if head.Kind == rules.HistoryTransfer {
 			n++
 		}
 	}

@@ -103,7 +103,7 @@ func (p *Probe) headOf(s *Session) head {
 // instants holds the instants that follow from a state and its rule set, without a look past its next deadline.
 type instants struct{ next, silent, anonymousExpiry int64 }
 
-func (s *Session) instants() instants { return instants{s.next, s.Silent(), s.storedExpiry()} }
+func (s *Session) instants() instants { return instants{s.next, s.RetentionStart(), s.storedExpiry()} }
 
 // Lags reports whether the state was decoded under a later revision than its own and has had no input since.
 // [Session.Applied] then precedes that revision's activation.

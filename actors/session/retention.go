@@ -6,7 +6,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Silent returns the ingestion time from which the user's retention counts: that of their last event or trait
+// RetentionStart returns the ingestion time from which the user's retention counts: that of their last event or trait
 // update, or the end of a later cooldown. It is membership.Never while the user is a member of an audience,
 // is enrolled in a measurement, or has a deadline.
 //
@@ -15,7 +15,7 @@ import (
 // message in the log.
 //
 // An anonymous visitor counts as silent from Config.Forget before their own expiry.
-func (s *Session) Silent() int64 {
+func (s *Session) RetentionStart() int64 {
 	if s.state.Enrolled() {
 		return membership.Never
 	}
@@ -26,7 +26,7 @@ func (s *Session) Silent() int64 {
 	return silent
 }
 
-// silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.
+// silentSince is [Session.RetentionStart] regardless of enrollments, which outlive the rest.
 func (s *Session) silentSince() int64 {
 	if address.IsKey(s.key) {
 		return s.addressSilent()
@@ -46,7 +46,7 @@ func (s *Session) keptUntil() int64 {
 	return max(s.listedUntil(), s.state.SessionEnd(s.idle))
 }
 
-// expireIfSilent resets the state if its retention has ended (see [Session.Silent]).
+// expireIfSilent resets the state if its retention has ended (see [Session.RetentionStart]).
 func (st *step) expireIfSilent() {
 	s := st.s
 	if s.retention == 0 || st.in.At-s.lastMessageAt < int64(s.retention) {
@@ -73,7 +73,7 @@ func (st *step) reset() {
 
 // expired reports whether an input at now would find the state expired.
 func (s *Session) expired(now int64) bool {
-	silent := s.Silent()
+	silent := s.RetentionStart()
 	return silent != membership.Never && (s.retention > 0 && now-silent >= int64(s.retention) || s.anonymousExpiry(s.at, now) != membership.Never)
 }
 
@@ -176,7 +176,7 @@ func (s *Session) awaitedUntil() int64 {
 	if s.retention > 0 {
 		limit = s.lastMessageAt + int64(s.retention)
 	}
-	return s.state.Awaited(s.set, limit) + 1
+	return s.state.LastDeadline(s.set, limit) + 1
 }
 
 // withAnonymousExpiry returns the next deadline, given the one that ignores this expiry.
@@ -193,6 +193,6 @@ func (st *step) expire(at int64) {
 		st.expired = at
 	}
 	st.ev.At(at)
-	st.emit(&evaluation{at: at, trigger: trigger{cause: membership.CauseExpired}}, st.ev.Dismiss())
+	st.emit(&evaluation{at: at, trigger: trigger{cause: membership.CauseExpired}}, st.ev.ExitAll())
 	st.reset()
 }

@@ -25,7 +25,7 @@ func TestEditsDoNotPostponeThePurgeOfAnExpiredVisitor(t *testing.T) {
 		if _, err := s.Step(rules.NewEvaluator(), in); err != nil {
 			t.Fatal(err)
 		}
-		if got := s.Silent() + int64(cfg.Forget) - start; got != day {
+		if got := s.RetentionStart() + int64(cfg.Forget) - start; got != day {
 			t.Errorf("message %d: got a purge %d ms after the event, want %d", in.Seq, got, day)
 		}
 	}

@@ -16,12 +16,12 @@ const omittedMax = 8
 
 // Schedule returns the instants that a snapshot's head stores. next is the first deadline that may have an output:
 // a transition, also of a shadow or a holdout, an enrollment, or an update of a public attribute. silent is
-// [Session.Silent] after the deadlines before that.
+// [Session.RetentionStart] after the deadlines before that.
 //
 // Both follow from the state and its rule set alone, and the state is left unchanged. The evaluator must not be in
 // the middle of a step.
 func (s *Session) Schedule(ev *rules.Evaluator) (next, silent int64) {
-	next, silent = s.next, s.Silent()
+	next, silent = s.next, s.RetentionStart()
 	if next == membership.Never || s.needsEveryDeadline() {
 		return next, silent
 	}
@@ -34,7 +34,7 @@ func (s *Session) Schedule(ev *rules.Evaluator) (next, silent int64) {
 	ev.Try(func() {
 		for omitted := 0; omitted < omittedMax && next != membership.Never && s.tryDeadline(ev); omitted++ {
 			next = s.next
-			silent = max(s.Silent(), s.at-int64(s.retention)) // the snapshot outlives its omitted deadlines
+			silent = max(s.RetentionStart(), s.at-int64(s.retention)) // the snapshot outlives its omitted deadlines
 		}
 	})
 	return next, silent

@@ -176,7 +176,7 @@ func (sc *script) run(mode string) string {
 		switch {
 		case mode == "snapshot":
 			sc.restore()
-		case mode == "removed" && sc.cfg.Forget > 0 && sc.session.Silent() <= in.At-int64(sc.cfg.Forget):
+		case mode == "removed" && sc.cfg.Forget > 0 && sc.session.RetentionStart() <= in.At-int64(sc.cfg.Forget):
 			sc.session = session.New("u", sc.session.Rules(), sc.cfg)
 		}
 		sc.step(in)

@@ -40,7 +40,7 @@ type header struct {
 	at  int64
 	seq uint64
 
-	lastMessageAt int64 // the ingestion time from which the retention counts; see [Session.Heard]
+	lastMessageAt int64 // the ingestion time from which the retention counts; see [Session.LastRenewal]
 	next          int64 // the earliest deadline that has not fired; membership.Never if there is none
 
 	userID      string    // the last that a message carried, or ""
@@ -49,7 +49,7 @@ type header struct {
 
 	linked    *links              // nil if the key was never part of an identity merge, and remembers no grant
 	wait      *mergeWait          // nil unless decisions are deferred
-	imported  *rules.ImportLedger // see [rules.Evaluator.Imported]
+	imported  *rules.ImportLedger // see [rules.Evaluator.SetLedger]
 	ownership *ownership          // nil unless the key owns an entity, or is owned
 	record    *address.Record     // nil unless the key is an address with a refusal
 }
@@ -85,8 +85,9 @@ func (s *Session) Applied() (at int64, seq uint64) { return s.at, s.seq }
 // Next returns the next deadline, membership.Never if there is none. See also [Session.Schedule].
 func (s *Session) Next() int64 { return s.next }
 
-// Heard returns the ingestion time of the last event, trait update or transfer that renewed the user's retention, or 0.
-func (s *Session) Heard() int64 { return s.lastMessageAt }
+// LastRenewal returns the ingestion time of the last event, trait update or transfer that renewed the user's
+// retention, or 0.
+func (s *Session) LastRenewal() int64 { return s.lastMessageAt }
 
 // Rules returns the active rule set.
 func (s *Session) Rules() *rules.RuleSet { return s.set }

@@ -27,7 +27,7 @@ func TestSlotsAreGrantedRenewedReleasedAndExpire(t *testing.T) {
 	t.Parallel()
 	r := newEntityRun(t)
 	r.send(`"userId":"ann","event":"A"`)
-	heard := r.load("ann").Heard()
+	heard := r.load("ann").LastRenewal()
 	r.reserve("ann", "sms", "other", 2, 7)
 	for _, message := range []string{"a", "a", "b", "c"} {
 		r.reserve("ann", "email", message, 2, 7)
@@ -42,7 +42,7 @@ func TestSlotsAreGrantedRenewedReleasedAndExpire(t *testing.T) {
 	r.wantSlots("ann", 2, "a", true)
 	r.pass(1)
 	r.wantSlots("ann", 1, "a", true)
-	if got := r.load("ann").Heard(); got != heard {
+	if got := r.load("ann").LastRenewal(); got != heard {
 		t.Errorf("the last activity: got %d, want %d", got, heard)
 	}
 	r.want()

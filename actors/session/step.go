@@ -205,15 +205,15 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 func (st *step) countAndDecide(e *rules.Event, eventTime int64) *membership.Rejection {
 	s := st.s
 	s.recordIDs(e.UserID, e.AnonymousID)
-	st.ev.Hold(string(s.key), s.userID, s.anonymousID) // the state shares these strings
+	st.ev.Intern(string(s.key), s.userID, s.anonymousID) // the state shares these strings
 	on := st.onEvent(e, eventTime)
 	if on.imported {
-		st.ev.Attribute(rules.OldEventWait) // a wait that begins now is caused by old data
+		st.ev.SetWaitCause(rules.OldEventWait) // a wait that begins now is caused by old data
 	} else {
-		st.ev.Direct() // the user has just done this
+		st.ev.MarkOwnMessage() // the user has just done this
 	}
 
-	st.ev.Greet() // at a user's first event, this queues the audiences that need no history
+	st.ev.InitKey() // at a user's first event, this queues the audiences that need no history
 	beganSession, rejection := st.countEvent(e, eventTime)
 	if rejection != nil {
 		return rejection

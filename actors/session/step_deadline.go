@@ -37,7 +37,7 @@ func (st *step) fireDeadline(at int64) {
 	e := evaluation{at: at}
 	if sessionEnded := st.ev.Expire(); sessionEnded {
 		e.cause = membership.CauseSessionEnd
-		e.sessionID = st.s.state.LatestVisit()
+		e.sessionID = st.s.state.LatestSessionID()
 	}
 	awaitsUpgrade := st.revised != 0 && at >= st.revised // see [Session.firstRevised]
 	waitIsOver := st.s.wait != nil && st.s.wait.until <= at

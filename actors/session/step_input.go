@@ -42,16 +42,16 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 	if u.Imported {
 		st.beginImport()
 	} else {
-		st.ev.Direct()
+		st.ev.MarkOwnMessage()
 	}
 	var refused *membership.Rejection
-	merge := func() { refused = st.mergeTraits(u, eventTime) }
+	merge := func() { refused = st.updateTraits(u, eventTime) }
 	if st.forwardLate(eventTime, "", nil, merge) {
 		return refused
 	}
-	st.ev.Greet()
+	st.ev.InitKey()
 	st.s.recordIDs(u.UserID, u.AnonymousID)
-	if rejection := st.mergeTraits(u, eventTime); rejection != nil {
+	if rejection := st.updateTraits(u, eventTime); rejection != nil {
 		return rejection
 	}
 	st.evaluate(st.onMessage(membership.CauseTraits))
@@ -59,7 +59,7 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 	return nil
 }
 
-func (st *step) mergeTraits(u *rules.TraitUpdate, eventTime int64) *membership.Rejection {
+func (st *step) updateTraits(u *rules.TraitUpdate, eventTime int64) *membership.Rejection {
 	return st.ev.Update(u, eventTime, st.in.Seq, st.in.Partition)
 }
 
@@ -90,7 +90,7 @@ func (st *step) receiveTransfer(t *rules.Transfer) *membership.Rejection {
 		return rejection
 	}
 	// A transfer that leaves no history here decides nothing, but still shows that the key is a user id.
-	if st.ev.Identified(st.s.Identified()) {
+	if st.ev.SetIdentified(st.s.Identified()) {
 		on := st.onMessage(membership.CauseMerge)
 		on.other = t.From
 		st.evaluate(on)
@@ -162,7 +162,7 @@ func (st *step) migrate(rs *rules.RuleSet, b *rules.Backfill) {
 	s := st.s
 	st.ev.Heirless = s.without&RuleHeirs != 0
 	wasKnown := s.state.Known()
-	st.ev.Attribute(rules.RuleChangeWait)
+	st.ev.SetWaitCause(rules.RuleChangeWait)
 	st.ev.Replace(rs, b)
 	revived := !wasKnown && s.state.Known()
 	if revived && expiresVisitors(rs) {

@@ -26,7 +26,7 @@ func (st *step) prepareMerges(e *rules.Event, eventTime int64) (others []members
 func (st *step) forwardLateEvent(
 	e *rules.Event, others []membership.UserKey, eventTime int64,
 ) (forwarded bool, rejection *membership.Rejection) {
-	countsAt, original, rejection := st.recognize(e)
+	countsAt, original, rejection := st.findImported(e)
 	if rejection != nil {
 		return false, rejection
 	}

@@ -50,7 +50,7 @@ func TestUserOutlivesASessionWithoutDeadline(t *testing.T) {
 	const retention = 60_000
 	for at, want := range map[int64]bool{sessionEnd - 1: false, sessionEnd: true} {
 		s := heardOnce(t, compileYAML(t, 1, never), session.Config{Forget: retention})
-		purgeable := s.Silent() <= at-retention
+		purgeable := s.RetentionStart() <= at-retention
 		out, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TickInput, At: at, Seq: 2})
 		if err != nil || out.Anew != want || purgeable != want {
 			t.Errorf("%d ms after the event: got expired %t, purgeable %t, %v; want both %t", at-start, out.Anew, purgeable, err, want)

@@ -13,9 +13,9 @@ import (
 func (s *Session) begin(ev *rules.Evaluator) {
 	ev.Begin(&s.state, s.key, s.set, s.idle)
 	if since := s.links().droppedUntil; since > 0 {
-		ev.Owned(since + 1)
+		ev.SetLinksKnownFrom(since + 1)
 	}
-	ev.Imported(s.imported)
+	ev.SetLedger(s.imported)
 	ev.At(s.at)
 }
 
@@ -27,7 +27,7 @@ type savepoint struct {
 
 // rollBack undoes a step that has failed.
 func (s *Session) rollBack(ev *rules.Evaluator, to *savepoint) {
-	ev.Restore()
+	ev.Rollback()
 	s.header = to.header
 	s.messageIDs.undo(to.header.messageIDs, to.oldestID)
 }

@@ -204,7 +204,7 @@ func TestUsersAreKeptUntilTheEndAndVisitorsAreNot(t *testing.T) {
 	for at, want := range map[string]int64{"12h": membership.Never, "2d": membership.Never, "3d": start} {
 		sc := newScript(t, sections{{"rules", lasting}, {"timeline", "0s track View\n" + at + " tick"}})
 		sc.run("plain")
-		if got := sc.session.Silent(); got != want {
+		if got := sc.session.RetentionStart(); got != want {
 			t.Errorf("at %s: the retention counts from %d, want %d", at, got, want)
 		}
 	}

@@ -111,7 +111,7 @@ func (s *Session) view(now int64) View {
 		At:          s.at,
 		Seq:         s.seq,
 		Next:        optionalInstant(s.next),
-		Sessions:    s.state.Visits(),
+		Sessions:    s.state.SessionCount(),
 		Idle:        int64(s.idle),
 		Traits:      s.state.Traits.Map(),
 		Memberships: make([]Membership, 0, len(seen.Memberships)),

@@ -1,6 +1,8 @@
 // Package past explains a user's membership at a past time, projects it into the future without further
 // events, and evaluates hypothetical events.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // A past state is recomputed by replaying the user's messages from their partition's log under the rules that
 // were active then. The user's trail has the positions of the latest messages, and periodic states if there
 // are many, so the cost does not grow with other users' messages. If the trail is too short and the log too long to

@@ -177,7 +177,7 @@ func (l *listModel) dropsTransfer(x *partition.Transfer) bool {
 	case given.Kind == rules.CopyTransfer && !repeated: // it is activity, like an event
 		whole, err := l.plain.DecodeTransfer(x.Payload)
 		e.blocked = e.blocked && (err != nil || whole.Sender.Key() != "" && len(whole.Counted) == 0 || rules.Names(l.w.userConfig().NoActivity).Has(whole.Event.Name))
-	case given.Kind == rules.PastTransfer, given.Kind == rules.AnswerTransfer, given.Kind == rules.OwnedTransfer && given.From == "":
+	case given.Kind == rules.HistoryTransfer, given.Kind == rules.ResponseTransfer, given.Kind == rules.OwnedTransfer && given.From == "":
 		return e.blocked
 	}
 	return false

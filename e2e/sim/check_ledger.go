@@ -164,7 +164,7 @@ func (t *reference) noteCall(m *partition.Message) {
 // arrived records the order in which a key receives links. One that follows a higher rank gets a higher rank
 // still, as if it had happened then.
 func (b *linkModel) arrived(t *rules.Transfer) {
-	if t.Kind != rules.LinkTransfer && t.Kind != rules.PastTransfer {
+	if t.Kind != rules.LinkTransfer && t.Kind != rules.HistoryTransfer {
 		return
 	}
 	last, known := b.last[t.To]

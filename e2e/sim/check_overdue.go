@@ -55,7 +55,7 @@ func noteResponse(open map[membership.UserKey]int64, t *rules.Transfer) {
 	if !isOpen || t.Recalled {
 		return
 	}
-	if t.Kind == rules.PastTransfer && t.Partial { // a later link replaces an earlier one, since an id responds in order
+	if t.Kind == rules.HistoryTransfer && t.Partial { // a later link replaces an earlier one, since an id responds in order
 		open[t.From] = anyLink
 		return
 	}
@@ -63,8 +63,8 @@ func noteResponse(open map[membership.UserKey]int64, t *rules.Transfer) {
 		return
 	}
 	isSelfLink := t.Kind == rules.LinkTransfer && t.From == t.To
-	isAnswer := t.Kind == rules.AnswerTransfer && !t.Partial
-	if isSelfLink || isAnswer || t.Kind == rules.PastTransfer {
+	isAnswer := t.Kind == rules.ResponseTransfer && !t.Partial
+	if isSelfLink || isAnswer || t.Kind == rules.HistoryTransfer {
 		delete(open, t.From)
 	}
 }

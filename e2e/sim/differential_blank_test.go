@@ -97,7 +97,7 @@ func runVisits(c *differentialCase, sets map[uint64]*rules.RuleSet, blank audien
 		if out.Expired != 0 && out.Expired < heard[s.Key()]+int64(rules.ForgetAnonymousDefault) {
 			r.early++
 		}
-		heard[s.Key()] = s.Heard()
+		heard[s.Key()] = s.LastRenewal()
 		return nil
 	}
 	for i := range c.log {

@@ -69,7 +69,7 @@ func (o *owner) deliver(e *partition.Deliver) partition.Input {
 		o.w.fault("panic in a step")
 		in.Event = nil
 	}
-	heard, revision := s.Heard(), s.Rules().Revision()
+	heard, revision := s.LastRenewal(), s.Rules().Revision()
 	out, err := s.Step(o.scratch, in)
 	if out.Expired != 0 && o.w.expiresEarly(revision, out.Expired-heard) {
 		o.w.faults["blank visitor expired"]++

@@ -18,7 +18,7 @@ func isHistoryOf(key membership.UserKey, e partition.Effect) bool {
 		return false
 	}
 	head, err := rules.DecodeHead(a.Transfer.Payload)
-	return err == nil && head.Kind == rules.PastTransfer && head.From == key
+	return err == nil && head.Kind == rules.HistoryTransfer && head.From == key
 }
 
 // settleWithout lets the world settle, but holds back the transfers of a key's history, and returns them.

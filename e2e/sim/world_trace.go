@@ -126,7 +126,7 @@ func describeTransfer(payload []byte) string {
 		what = [...]string{"copy", "owned entities", "erasure", "slots", "change of an address"}[t.Kind-rules.CopyTransfer]
 	case t.Kind == rules.LinkTransfer:
 		what = "link"
-	case t.Kind == rules.AnswerTransfer:
+	case t.Kind == rules.ResponseTransfer:
 		what = "answer"
 	case t.Late:
 		what = "late past"

@@ -99,7 +99,7 @@ type Player struct {
 func (s *Shared) NewPlayer(set *rules.RuleSet, config session.Config, part dryrun.Part, o Observer) *Player {
 	pl := &Player{Observer: o, Shared: s, config: config, ev: rules.NewEvaluator()}
 	part.Give = func(at membership.Position, payload []byte) {
-		if t, err := rules.DecodeHead(payload); err == nil && t.Kind == rules.PastTransfer && s.histories != nil {
+		if t, err := rules.DecodeHead(payload); err == nil && t.Kind == rules.HistoryTransfer && s.histories != nil {
 			s.histories[historyID{Origin{part.Number, at}, t.To}] = payload
 		}
 		if pl.Give != nil {

@@ -100,13 +100,13 @@ func (t *trial) apply(m message) error {
 	e := t.evaluator
 	e.Begin(&t.state, m.key, t.set, 0) // imports affect no session
 	e.At(t.now)
-	e.Imported(t.ledger)
+	e.SetLedger(t.ledger)
 	im := e.Import(event.Import)
 	for _, ok := im.Next(); ok; _, ok = im.Next() {
 		im.Count()
 	}
 	if im.End() != nil {
-		e.Restore()
+		e.Rollback()
 		return nil //nolint:nilerr // a node will reject the message too, and report that
 	}
 	e.Evaluate()

@@ -74,10 +74,10 @@ func TestAnonymousVisitorsBecomeBlank(t *testing.T) {
 				t.Fatalf("a stored deadline of %s: got %+v, %v; want an exit", key, out.Transitions, err)
 			}
 		}
-		snapshot, expiry := partition.EncodeSnapshot(&partition.Snapshot{Next: next, Silent: silent}), s.Heard()+int64(blankRetention)
+		snapshot, expiry := partition.EncodeSnapshot(&partition.Snapshot{Next: next, Silent: silent}), s.LastRenewal()+int64(blankRetention)
 		for at, want := range map[int64]bool{expiry - 1: false, expiry: true} {
 			if got := partition.Forgettable(snapshot, &partition.Checkpoint{LogTime: at}, userRetention); got != want {
-				t.Fatalf("%s may be purged %d ms after the last event: got %t, want %t", key, at-s.Heard(), got, want)
+				t.Fatalf("%s may be purged %d ms after the last event: got %t, want %t", key, at-s.LastRenewal(), got, want)
 			}
 		}
 	}

@@ -68,7 +68,7 @@ func (f *Follower) Follow(s *session.Session, stored []partition.Register) (Futu
 			future.record(r.Audience, r.Shadow, r.Kind, r.Position.At)
 		}
 	}
-	heard := s.Heard()
+	heard := s.LastRenewal()
 	if err := f.advance(s, heard+int64(f.short), &future); err != nil {
 		return Future{}, err
 	}
@@ -82,7 +82,7 @@ func (f *Follower) Follow(s *session.Session, stored []partition.Register) (Futu
 			return Future{}, err
 		}
 	}
-	switch silent := s.Silent(); {
+	switch silent := s.RetentionStart(); {
 	case silent == membership.Never || f.config.Forget == 0: // an enrollment outlives an expiry
 		future.Expires = membership.Never
 	case future.Expires == membership.Never:

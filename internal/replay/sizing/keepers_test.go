@@ -156,7 +156,7 @@ func checkAgreement(t *testing.T, name string, set *rules.RuleSet, visit []audie
 		testutil.Must(t, run.Apply(dryrun.Message{Kind: rules.EventInput, At: start + int64(in.At), Seq: uint64(i + 1), Body: body}))
 	}
 	user := run.Session("visitor")
-	heard := user.Heard()
+	heard := user.LastRenewal()
 	future, err := NewFollower(sessionConfig(), short, set.Keepers(short, idle)).Follow(user, nil)
 	testutil.Must(t, err)
 	stay, longest := min(audience.Millis(future.Expires-heard), Horizon), short

@@ -116,7 +116,7 @@ func arrival(user *session.Session) int64 {
 	if links, _ := user.Links(); len(links) > 0 {
 		return links[0].At
 	}
-	return min(user.FirstSeen(), user.Heard()) // a sender's clock can be ahead
+	return min(user.FirstSeen(), user.LastRenewal()) // a sender's clock can be ahead
 }
 
 func (p *Projection) addVisitor(future *Future, seen int64, merged bool, weight float64) {

@@ -112,10 +112,10 @@ goal: {event: Order Completed, within: 7d, sum: total}`, seed))[0]
 			t.Fatal(err)
 		}
 		run.Sessions(func(s *session.Session) {
-			if s.Silent() > campaignEnd-expiry {
+			if s.RetentionStart() > campaignEnd-expiry {
 				collected.add(s.Key(), s.Encode(nil))
 			}
-			if s.Enrollments() != nil && s.Heard() == 0 {
+			if s.Enrollments() != nil && s.LastRenewal() == 0 {
 				expired++
 			}
 		})

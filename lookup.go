@@ -184,9 +184,11 @@ func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey)
 //   - Omitted: the attributes that were dropped at a size limit.
 //   - At: the instant for which the values were computed.
 //   - ExpiresAt: time alone changes nothing before it. Nil means never.
-//   - Position: that of the user's last applied message. Of two profiles, the one with the later position is newer.
+//   - Position: that of the user's last applied message. To tell which of two profiles is newer, compare the
+//     results of [membership.ParsePosition], and then At.
 //   - SignedInAs: the user into whom an anonymous id was last merged, if any.
-//   - Identified: whether Key is a user id. It is set only in the profiles that browsers get.
+//   - Identified: whether Key is a user id. It is set only in the profiles that browsers get, which differ further:
+//     see [membership.Profile].
 type Profile = membership.Profile
 
 // Profile returns a user's current attributes and memberships. An unknown user has the values of an empty

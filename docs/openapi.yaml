@@ -2571,7 +2571,7 @@ components:
           type: string
         overall:
           $ref: "#/components/schemas/FunnelStages"
-          description: Each user at the destination of that mode where they came furthest.
+          description: Counts each user once, at the furthest stage that they reached at any destination of that mode.
         scope:
           description: The entity whose keys are counted in place of users.
           type: string

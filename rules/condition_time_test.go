@@ -70,8 +70,6 @@ func TestBucketShares(t *testing.T) {
 }
 
 // Package audience applies the operators of hour itself, because its parser refuses hours that never match.
-//
-// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
 func TestHoursAgreeWithOtherComparisons(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"9", "[0, 23]", "{neq: 0}", "{not_in: [3, 4]}", "{gt: 9, lte: 21}", "{gte: 9, lt: 24}", "{between: [9, 17]}"} {

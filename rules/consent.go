@@ -18,7 +18,8 @@ import (
 //	11s      a server  10s    true     Granted again.
 //
 // This file says which values grant and withdraw. [Consent.resolve], in state_traits_consent.go, chooses between the
-// stored value and a new one. consent_forward.go takes a guest's withdrawal to the user who signed in there.
+// stored value and a new one. If a server sends a withdrawal for an anonymous id, consent_forward.go also takes it
+// to the user who last signed in there.
 
 // Consent is the declaration of a trait that records a permission. Its lists include the defaults.
 type Consent struct {

@@ -1,5 +1,7 @@
 // Package rules evaluates audience definitions for one user, from that user's messages in log order.
 //
+// This package is part of Usher's engine. Applications should use the SDK, [github.com/usher-audiences/usher].
+//
 // [Compile] turns a set of [audience.Definition] values into an immutable [RuleSet], in which equal
 // conditions are shared. A [State] holds one user's data. An [Evaluator] applies inputs to a State, and
 // reports the memberships that changed and the next deadline. SPEC.md defines the semantics.

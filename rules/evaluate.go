@@ -36,7 +36,7 @@ type Evaluator struct {
 	now            int64           // the current instant; it never decreases within a step
 	saved          State           // the state as Begin found it
 	undo           undoLog
-	linksKnownFrom int64         // see Owned
+	linksKnownFrom int64         // see SetLinksKnownFrom
 	ledger         *ImportLedger // see SetLedger
 	liveCopy       *liveCopy     // see FindImported
 	unindexedMax   int           // fewOccurrences; tests override it

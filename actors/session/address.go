@@ -39,8 +39,8 @@ func (s *Session) addressRecord() address.Record {
 	return *s.record
 }
 
-// addressSilent is [Session.RetentionStart] for an address, which expires as soon as it is empty.
-func (s *Session) addressSilent() int64 {
+// addressRetentionStart is [Session.RetentionStart] for an address, which expires as soon as it is empty.
+func (s *Session) addressRetentionStart() int64 {
 	if s.record != nil {
 		return membership.Never
 	}

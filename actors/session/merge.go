@@ -313,9 +313,9 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 			st.respond(from)
 		}
 		st.noteLink(t)
-	case endsStandingLink(t):
+	case isStandingLinkEnd(t):
 		st.applyStandingLinkEnd(t)
-	case isResponse(t):
+	case isEmptyResponse(t):
 		st.trackOverdue(t)
 		st.applyResponse(from)
 	case t.Recalled: // a history from a backfill, for which nobody waits

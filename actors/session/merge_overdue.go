@@ -59,7 +59,7 @@ func (s *Session) setOverdue(refs []linkRef, since int64) {
 // marksOverdue reports whether a transfer must say that the key has overdue links. Those to its recipient do not
 // count, or the two would keep each other's links overdue.
 func (s *Session) marksOverdue(t *rules.Transfer) bool {
-	if !isHistory(t) && !isResponse(t) {
+	if !isHistory(t) && !isEmptyResponse(t) {
 		return false
 	}
 	return slices.ContainsFunc(s.links().overdue.refs, func(ref linkRef) bool { return ref.key != t.To })

@@ -14,7 +14,7 @@ import (
 // links of her further clicks, and only notes the time of the latest.
 //
 // If a1 then gets an anonymous event, or Bob signs in on it, a1 ends the standing link: it tells Ann to send links
-// again. She sends the latest one that she withheld, and her next click links as usual.
+// again. She sends the latest one that she withheld, if any, and her next click links as usual.
 //
 // If a1 was erased, it no longer knows that it must tell Ann. The timeout bounds the delay of the next merge then.
 

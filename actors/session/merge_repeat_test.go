@@ -61,7 +61,7 @@ func TestRepeatedLink(t *testing.T) {
 		"the next call merges it": {func(p *userSet) []string {
 			return append(p.settle(p.event("a", guestOrder)), p.settle(p.event("u", bothIDs))...)
 		}, merged},
-		"a call overtakes the release": {func(p *userSet) []string {
+		"a call overtakes the end of the standing link": {func(p *userSet) []string {
 			return p.settle(p.event("a", guestOrder), p.event("u", bothIDs))
 		}, merged[2:]},
 		"a late event": {func(p *userSet) []string { return p.settle(p.event("a", orderAt(p.now()-1))) }, merged[2:]},
@@ -117,8 +117,8 @@ func TestCallWithRepeatedIDMergesWithoutLinkCalls(t *testing.T) {
 	}
 }
 
-// TestReleaseDoesNotEndTheWaitForHistory has an id merge the user who has a standing link to it.
-func TestReleaseDoesNotEndTheWaitForHistory(t *testing.T) {
+// TestStandingLinkEndDoesNotEndTheWaitForHistory has an id merge the user who has a standing link to it.
+func TestStandingLinkEndDoesNotEndTheWaitForHistory(t *testing.T) {
 	t.Parallel()
 	const browsing = "audience: browsing\nwhen: {all: [{event: Looked}, {not: {event: Order, within: lifetime}}]}\n"
 	p := newLinkingUsers(t, compileYAML(t, 1, buyerYAML+"---\n"+browsing), "u", "a")

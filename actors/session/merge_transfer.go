@@ -52,22 +52,22 @@ func (s *Session) newPartialHistory(l rules.Link, history *rules.State) *rules.T
 
 func isPartialHistory(t *rules.Transfer) bool { return isHistory(t) && t.Partial }
 
-// newResponse tells a link's user: "I have nothing more for that link."
-func newResponse(from membership.UserKey, link linkRef) *rules.Transfer {
+// newEmptyResponse tells a link's user: "I have nothing more for that link."
+func newEmptyResponse(from membership.UserKey, link linkRef) *rules.Transfer {
 	l := rules.Link{User: link.key, At: link.at}
 	return &rules.Transfer{Kind: rules.ResponseTransfer, To: l.User, From: from, Link: l}
 }
 
-func isResponse(t *rules.Transfer) bool { return t.Kind == rules.ResponseTransfer && !t.Partial }
+func isEmptyResponse(t *rules.Transfer) bool { return t.Kind == rules.ResponseTransfer && !t.Partial }
 
 // newStandingLinkEnd tells a standing link's user: "Send links again." It has that link's instant, so that a user
 // who was erased since drops it (rule 19). awaitedAt is the instant that the user's response must name, or 0 if the
 // sender needs no response. It travels as the link's rank.
 func newStandingLinkEnd(from membership.UserKey, link linkRef, awaitedAt int64) *rules.Transfer {
-	t := newResponse(from, link)
+	t := newEmptyResponse(from, link)
 	t.Partial = true
 	t.Link.Rank = awaitedAt
 	return t
 }
 
-func endsStandingLink(t *rules.Transfer) bool { return t.Kind == rules.ResponseTransfer && t.Partial }
+func isStandingLinkEnd(t *rules.Transfer) bool { return t.Kind == rules.ResponseTransfer && t.Partial }

@@ -80,7 +80,7 @@ func (st *step) deferResponse(l rules.Link) bool {
 
 // respond notifies a link's user that no further history will follow.
 func (st *step) respond(ref linkRef) {
-	st.send(newResponse(st.s.key, ref))
+	st.send(newEmptyResponse(st.s.key, ref))
 }
 
 // stopAwaiting stops waiting for a link. Decisions stay deferred until [step.applyResponse].

@@ -29,7 +29,7 @@ func (s *Session) RetentionStart() int64 {
 // silentSince is [Session.RetentionStart] regardless of enrollments, which outlive the rest.
 func (s *Session) silentSince() int64 {
 	if address.IsKey(s.key) {
-		return s.addressSilent()
+		return s.addressRetentionStart()
 	}
 	if s.next != membership.Never {
 		return membership.Never

@@ -32,7 +32,7 @@ type Report struct {
 	Entered      int         `json:"entered" doc:"The held-out users, and those of all stages."`
 	HeldOut      int         `json:"heldOut"`
 	Mode         preset.Mode `json:"mode,omitempty" enum:"trigger,mirror" doc:"Trigger if the audience has one, because a mirror beside it sends no message. Absent without a destination."`
-	Overall      Stages      `json:"overall" doc:"Each user at the destination of that mode where they came furthest."`
+	Overall      Stages      `json:"overall" doc:"Counts each user once, at the furthest stage that they reached at any destination of that mode."`
 	Destinations []Stages    `json:"destinations" nullable:"false" doc:"The same users at each stored destination of the audience, by name."`
 
 	Days []Day `json:"days,omitempty" nullable:"false" doc:"The overall deliveries and conversions by UTC day, oldest first: at most the last 90. Absent without a trigger."`

@@ -3011,7 +3011,7 @@ export interface components {
              * @enum {string}
              */
             mode?: "trigger" | "mirror";
-            /** @description Each user at the destination of that mode where they came furthest. */
+            /** @description Counts each user once, at the furthest stage that they reached at any destination of that mode. */
             overall: components["schemas"]["FunnelStages"];
             /** @description The entity whose keys are counted in place of users. */
             scope?: string;

@@ -227,7 +227,7 @@ func TestMoveIsAGap(t *testing.T) {
 
 	s = startSite(t, moved)
 	s.await("push", func(s *destination.Status) bool {
-		return s.Delivered > 0 || s.Hold != nil && strings.Contains(s.Hold.Reason, "all nodes were down")
+		return s.Delivered > 0 || s.Hold != nil && strings.Contains(s.Hold.Reason, "no node reported")
 	})
 	s.pay("ann")
 	s.await("push", func(s *destination.Status) bool { return s.Pending == 0 })

@@ -203,10 +203,14 @@ func TestHoldNamesItsCause(t *testing.T) {
 		state State
 		want  Hold
 	}{
-		{State{Past: between(0, 60, byNodes)}, Hold{Reason: "NATS or all nodes were down for 1m0s", Until: second(120)}},
-		{State{Past: between(0, 60, byLog)}, Hold{Reason: "a log refused events for 1m0s", Until: second(120)}},
-		{State{Past: between(0, 60, byA)}, Hold{Reason: "the forwarder a did not work for 1m0s", Until: second(120)}},
-		{State{Past: between(0, 60, Cause{})}, Hold{Reason: "events could not be stored or forwarded for 1m0s", Until: second(120)}},
+		{State{Past: between(0, 60, byNodes)}, Hold{Reason: "no node reported that it was serving from 08:00:00 to 08:01:00 UTC (1m0s)", Until: second(120)}},
+		{State{Past: between(0, 60, byLog)}, Hold{Reason: "a log refused events from 08:00:00 to 08:01:00 UTC (1m0s)", Until: second(120)}},
+		{State{Past: between(0, 60, byA)}, Hold{Reason: "the forwarder a did not work from 08:00:00 to 08:01:00 UTC (1m0s)", Until: second(120)}},
+		{State{Past: between(0, 60, Cause{})}, Hold{Reason: "events could not be stored or forwarded from 08:00:00 to 08:01:00 UTC (1m0s)", Until: second(120)}},
+		{
+			State{Past: between(-86400, 60, byLog)},
+			Hold{Reason: "a log refused events from 2027-01-14 08:00:00 to 2027-01-15 08:01:00 UTC (24h1m0s)", Until: second(360)},
+		},
 		{State{OpenSince: second(0), OpenCause: byLog}, Hold{Reason: "a log is full or has no leader", Until: second(370), Open: true}},
 		{
 			State{OpenSince: second(0), OpenCause: byA},

@@ -42,7 +42,9 @@ type Gap struct {
 	Cause Cause     `json:"cause,omitzero"`
 }
 
-// String describes a gap that has ended.
+// String describes a gap that has ended. It gives the times, because the gap need not be the latest outage: after
+// one of 96 s and then one of 13 s, entries can still wait for the first. A gap of the nodes also includes their
+// start-up and, after a restore, the age of the backup.
 func (g Gap) String() string {
 	what := "events could not be stored or forwarded"
 	switch {
@@ -51,9 +53,14 @@ func (g Gap) String() string {
 	case g.Cause.Log:
 		what = "a log refused events"
 	case g.Cause.Nodes:
-		what = "NATS or all nodes were down"
+		what = "no node reported that it was serving"
 	}
-	return fmt.Sprintf("%s for %v", what, g.length().Round(time.Second))
+	began, ended := g.Began.UTC().Round(time.Second), g.Ended.UTC().Round(time.Second)
+	layout := time.TimeOnly
+	if g.length() >= 24*time.Hour {
+		layout = time.DateTime
+	}
+	return fmt.Sprintf("%s from %s to %s UTC (%v)", what, began.Format(layout), ended.Format(layout), ended.Sub(began))
 }
 
 func (g Gap) length() time.Duration { return g.Ended.Sub(g.Began) }

@@ -90,6 +90,8 @@ func ExamineWith(ctx context.Context, cfg Config, observer logsample.Observer) [
 func (e *examination) examine(ctx context.Context) {
 	e.asNode = natsconf.HasOnlyNodeInbox(e.nc) && e.canCreateConsumers()
 	e.servers()
+	statistics := e.allStatistics()
+	e.uncheckedServers(statistics)
 	e.patches()
 	e.clocks(ctx)
 	if !e.jetStream(ctx) {
@@ -113,7 +115,6 @@ func (e *examination) examine(ctx context.Context) {
 	if !e.failed(checkPermissions) {
 		e.audienceStreams(ctx)
 		e.identities(ctx)
-		statistics := e.allStatistics()
 		e.memory(ctx, streams, statistics)
 		e.logGrowth(ctx, streams, statistics)
 		e.level(ctx)

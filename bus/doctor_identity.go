@@ -60,7 +60,7 @@ func (e *examination) visitorRetentions(anonymous, blank audience.Millis) {
 	flags := "--forget-anonymous 30d"
 	if blank > 0 {
 		flags += " --forget-blank" // the first alone turns it off
-		found += fmt.Sprintf("; those whom no definition needs expire after %v", blank)
+		found += fmt.Sprintf("; if nothing that they did matters to a rule, they expire after %v", blank)
 	} else {
 		found += "; --forget-blank is off"
 	}

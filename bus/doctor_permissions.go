@@ -103,7 +103,7 @@ func (e *examination) authMode(ctx context.Context) {
 	case err != nil:
 		e.add(Note, checkAuth, "", "cannot read the authentication mode: "+err.Error(), natsconf.ReadRemedy(err, denial))
 	case strict:
-		e.add(Fine, checkAuth, "", "strict mode: the first account or token closes the HTTP data routes to callers without a credential", "")
+		e.add(Fine, checkAuth, "", "strict mode: once an account or token exists, reading data over HTTP needs a credential", "")
 	default:
 		e.add(Warning, checkAuth, "", "legacy mode: direct HTTP look-ups need no credential, except on nodes with --require-auth",
 			"give each service a token (`usher tokens create NAME`), then run `usher auth mode strict`")

@@ -63,11 +63,6 @@ func (e *examination) servers() {
 	e.statistics = e.queryServers(subject.Servers)
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
-		if e.asNode { // the check of permissions says so
-			return
-		}
-		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
-			"with separate NATS servers, import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 		return
 	}
 	e.routes()
@@ -92,6 +87,19 @@ func (e *examination) servers() {
 	if len(versions) > 1 {
 		e.add(Warning, checkVersion, "cluster", "the servers run different versions", "upgrade them to one version, one server at a time")
 	}
+}
+
+// uncheckedServers says whether [examination.servers] may have missed any, given the result of allStatistics.
+func (e *examination) uncheckedServers(all []serverStatistics) {
+	if len(e.statistics) > 0 || e.asNode { // for a node's credentials, the check of permissions says so
+		return
+	}
+	if len(all) > 0 {
+		e.add(Fine, checkVersion, subject.Servers, "the embedded server is the only one", "")
+		return
+	}
+	e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
+		"import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 }
 
 // allStatistics returns the statistics of the separate servers, or else of the embedded one.

@@ -223,7 +223,7 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 	doubt := o.doubt()
 	if doubt != "" {
 		projected = present
-		found += ", and there is no projection, because " + doubt
+		found += "; their growth is not projected, because " + doubt
 	} else {
 		found += fmt.Sprintf(", and about %s new anonymous visitors a day will make that about %v", formatAbout(o.PerDay), projected)
 		if age := o.now.Sub(time.UnixMilli(o.Earliest)); age < 23*time.Hour {
@@ -231,7 +231,7 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 		}
 	}
 	need := e.tightestServer(m, present, projected)
-	found += fmt.Sprintf("; %s needs up to %s for its share, ", need.server, formatBytes(int64(max(need.present, need.projected))))
+	found += fmt.Sprintf("; the server %s needs up to %s for its share, ", need.server, formatBytes(int64(max(need.present, need.projected))))
 	if need.limit > 0 {
 		found += "and its memory limit is " + formatBytes(need.limit)
 	} else {

@@ -49,5 +49,6 @@ func (r *listReader) advise(m *misreading) bool {
 	m.markable = false
 	m.advice = "send a list instead of one text"
 	m.details = append(m.details, fmt.Sprintf("a sync splits the column with --column-type %s=%s, or types: {%[1]s: %[2]s}", r.c.field, r.kind))
+	m.details = append(m.details, textlist.UpgradeCaveat)
 	return !r.hasLists
 }

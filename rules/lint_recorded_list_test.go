@@ -15,6 +15,7 @@ func TestListInOneTextIsReported(t *testing.T) {
 		{`{trait: v, includes: vip}`, valuesOf("v", `"vip"`, `"new, vip"`), "v=list,"},
 		{`{trait: v, includes_any: [vip, b]}`, valuesOf("v", `"vip"`, `"a, c;vip"`), "v=list-semicolon"},
 		{`{trait: tags, neq: vip}`, valuesOf("tags", `"vip"`, `"new|vip"`), "tags=list-pipe"},
+		{`{trait: v, includes: vip}`, valuesOf("v", `"vip"`, `"new, vip"`), "usher finalize"},
 
 		{`{trait: v, includes: vip}`, valuesOf("v", `"vip"`, `"new, ex-vip"`), ""},
 		{`{trait: v, includes: vip}`, valuesOf("v", `"new, vip"`, `["new","vip"]`), ""},

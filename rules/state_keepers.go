@@ -183,7 +183,11 @@ func (f *keeperSearch) audience(at decisionIndex) {
 		})
 	}
 	if d.MaxEntries != nil {
-		f.add(Keeper{Who: "who enter it", Why: "max_entries counts their entries", Remedy: "use cooldown instead", keeps: hasEntries(at)})
+		remedy := "use cooldown instead of max_entries"
+		if d.Announces() { // an announcement must have max_entries
+			remedy = "announce it only to signed-in users, with user: known"
+		}
+		f.add(Keeper{Who: "who enter it", Why: "max_entries counts their entries", Remedy: remedy, keeps: hasEntries(at)})
 	}
 	if end := f.outlooks[at].settles + d.Cooldown; end > f.short && d.Linger+d.Cooldown > 0 {
 		f.add(Keeper{
@@ -270,7 +274,7 @@ func (f *keeperSearch) events(at condIndex) {
 		}
 		f.add(k)
 	case span > f.short:
-		k.Why, k.For = "its window counts that long", span
+		k.Why, k.For = "its window is that long", span
 		k.keeps = func(s *State, now int64) bool {
 			refs := s.referencesTo(at)
 			return len(refs) > sinceOffset(refs) && later(s.moments[refs[len(refs)-1].moment()].at, span) > now
@@ -279,7 +283,7 @@ func (f *keeperSearch) events(at condIndex) {
 	}
 	if since != nil {
 		f.add(Keeper{
-			Who: "with " + since.Label(), Broad: isBroad(since), Why: "since remembers that event", Remedy: "use a sequence with an absent step instead",
+			Who: "with " + since.Label(), Broad: isBroad(since), Why: "`since` remembers that event", Remedy: "use a sequence with an absent step instead of `since`",
 			keeps: func(s *State, _ int64) bool { return sinceOffset(s.referencesTo(at)) > 0 },
 		})
 	}

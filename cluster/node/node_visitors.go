@@ -71,7 +71,7 @@ func (n *Node) settleVisitorRetentions(ctx context.Context, keep time.Duration) 
 // warnIfBlankIsOff is for an installation in which blank visitors expire early unless the configuration prevents it.
 func (n *Node) warnIfBlankIsOff() {
 	if n.config.ForgetAnonymous != 0 && n.config.ForgetBlank == nil {
-		n.log.Warn("--forget-anonymous alone turns --forget-blank off, so visitors whom no definition needs " +
+		n.log.Warn("--forget-anonymous alone turns --forget-blank off, so visitors who matter to no rule " +
 			"stay as long as the others; pass both flags to expire them early")
 	}
 }

@@ -48,9 +48,13 @@ func (s *Service) KeptVisitors(ctx context.Context, names []string) (notes audie
 	}
 	short := sizing.ShortRetention(set, cmp.Or(retention.Keep, bus.KeepDefault))
 	wanted := withDependencies(set, names)
+	remedy := fmt.Sprintf("to let them expire after %v, ", short)
+	if set.ForgetBlank() == 0 {
+		remedy += "start a node with --forget-blank, and "
+	}
 	for _, k := range sizing.Distinct(set.Keepers(short, inst.Idle), set) {
 		if len(names) == 0 || slices.Contains(wanted, k.Key) {
-			notes = append(notes, audience.Diagnostic{Message: describeKept(&k, set, short), Remedy: "to avoid it, " + k.Remedy, Note: true})
+			notes = append(notes, audience.Diagnostic{Message: sizing.Describe(&k, set), Remedy: remedy + k.Remedy, Note: true})
 		}
 	}
 	return notes, nil
@@ -81,13 +85,6 @@ func withDependencies(set *rules.RuleSet, names []string) (keys []membership.Aud
 		}
 	}
 	return keys
-}
-
-func describeKept(k *rules.Keeper, set *rules.RuleSet, short audience.Millis) string {
-	if set.ForgetBlank() == 0 {
-		return fmt.Sprintf("%s; even with --forget-blank, which is off, they would not expire after %v", sizing.Describe(k, set), short)
-	}
-	return fmt.Sprintf("%s; otherwise they could expire after %v", sizing.Describe(k, set), short)
 }
 
 // visitorNotes returns the notes about the added and changed definitions that keep many anonymous visitors from
@@ -129,7 +126,7 @@ func (s *Service) visitorNotes(ctx context.Context, plan *Plan) (audience.Diagno
 		return notes, err
 	}
 	for _, k := range missed {
-		message := fmt.Sprintf("anonymous visitors whom no definition needed expired after %v, so %s %s", short, k.Key, k.Misses)
+		message := fmt.Sprintf("anonymous visitors who mattered to no earlier rule have expired after %v, so %s %s", short, k.Key, k.Misses)
 		if !slices.ContainsFunc(notes, func(n audience.Diagnostic) bool { return n.Message == message }) {
 			notes = append(notes, audience.Diagnostic{Place: k.Place, Message: message, Note: true})
 		}
@@ -162,7 +159,7 @@ func (s *Service) keptNotes(ctx context.Context, set *rules.RuleSet, keepers []r
 	}
 	for i := range keepers {
 		k := &keepers[i]
-		message := describeKept(k, set, set.ForgetBlank())
+		message := sizing.Describe(k, set)
 		matters := k.Broad
 		if k.Who != "" && sample.visitors >= keptVisitorsMin {
 			percent := 100 * sample.kept[k] / sample.visitors
@@ -170,7 +167,7 @@ func (s *Service) keptNotes(ctx context.Context, set *rules.RuleSet, keepers []r
 			message += fmt.Sprintf(". They are %d%% of %d recent visitors", percent, sample.visitors)
 		}
 		if matters {
-			remedy := "each costs NATS memory, which `usher doctor` projects; to save it, " + k.Remedy
+			remedy := fmt.Sprintf("each costs NATS memory (`usher doctor` estimates the total); to let them expire after %v, %s", set.ForgetBlank(), k.Remedy)
 			notes = append(notes, audience.Diagnostic{Place: k.Place, Message: message, Remedy: remedy, Note: true})
 		}
 	}

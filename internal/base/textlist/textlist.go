@@ -52,3 +52,6 @@ func IsExpected(path, operator string) bool {
 	}
 	return false
 }
+
+// UpgradeCaveat follows the advice to declare a list type, whose authors do not know the installation's level.
+const UpgradeCaveat = "on an upgraded installation, a stored sync accepts that type only after `usher finalize`"

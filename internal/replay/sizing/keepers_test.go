@@ -59,10 +59,10 @@ func keeperCases() map[string][]string {
 		"audience: x\nwhen: {all: [{event: C}, {held: {none: [{event: A}]}, for: 1h}]}":                   {everybody + "its held condition is true without any event"},
 		"audience: x\nwhen: {bucket: {percent: 99.99}}":                                                   {"x keeps anonymous visitors in its bucket for 30d, because its rule is true without any event"},
 		"audience: x\nwhen: {event: A, within: lifetime, count: 9}":                                       {"x keeps anonymous visitors with event A for 30d, because it counts over a lifetime"},
-		"audience: x\nwhen: {formula: n > 9.0, with: {n: {event: A, within: 14d}}}":                       {"x keeps anonymous visitors with event A for up to 14d, because its window counts that long"},
-		"attribute: x\nvalue: {event: A, within: 45d}":                                                    {"attribute:x keeps anonymous visitors with event A for up to 45d, because its window counts that long"},
+		"audience: x\nwhen: {formula: n > 9.0, with: {n: {event: A, within: 14d}}}":                       {"x keeps anonymous visitors with event A for up to 14d, because its window is that long"},
+		"attribute: x\nvalue: {event: A, within: 45d}":                                                    {"attribute:x keeps anonymous visitors with event A for up to 45d, because its window is that long"},
 		"audience: x\nwhen: {sequence: [{event: C}, {event: D}], lasts: 9d}":                              {"x keeps every anonymous visitor for up to 10d, because their sessions can matter that long"},
-		"audience: x\nwhen: {event: A, since: B}":                                                         {"x keeps anonymous visitors with event B for 30d, because since remembers that event"},
+		"audience: x\nwhen: {event: A, since: B}":                                                         {"x keeps anonymous visitors with event B for 30d, because `since` remembers that event"},
 		"audience: x\nwhen: {event: A}\nmax_entries: {count: 1, per: day}":                                {entrants + "for 30d, because max_entries counts their entries"},
 		"audience: x\nwhen: {event: A, within: 4d}\nlinger: 3d":                                           {entrants + "for up to 7d, because its linger or cooldown is still running"},
 		"audience: x\nwhen: {event: A, within: 1d}\ncooldown: 9d":                                         {entrants + "for up to 10d, because its linger or cooldown is still running"},
@@ -93,6 +93,20 @@ func TestKeepersSayWhomTheyKeepAndWhy(t *testing.T) {
 			}
 			checkPasserBy(t, text, set)
 		})
+	}
+}
+
+func TestAnnouncementIsNotAdvisedToDropItsLimit(t *testing.T) {
+	t.Parallel()
+	const limited = "audience: x\nwhen: {event: A}\nmax_entries: {count: 1, per: lifetime, new_entries_only: true}\n"
+	for schedule, want := range map[string]string{
+		"schedule: {start: 2090-01-01}":                 "cooldown",
+		"schedule: {start: 2090-01-01, announce: true}": "user: known",
+	} {
+		set, _ := compile(t, limited+schedule)
+		if got := set.Keepers(short, idle); len(got) != 1 || !strings.Contains(got[0].Remedy, want) {
+			t.Errorf("%s: got %+v, want one remedy with %q", schedule, got, want)
+		}
 	}
 }
 

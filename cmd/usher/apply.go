@@ -198,7 +198,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		r.repeated = true
 		sayLogWarnings(r.term, plan.LogWarnings)
 		if plan.RecentEvents > 0 {
-			r.term.say("checked against %s of the log; users may still meet a condition by other events", count(plan.RecentEvents, "event"))
+			r.term.say("checked against %s of the log; other events may still match these conditions", count(plan.RecentEvents, "event"))
 		}
 	}
 	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)
@@ -246,12 +246,6 @@ func reviewTests(term *terminal, plan *admin.Plan) (concerns []string) {
 		return nil
 	}
 	return []string{count(len(failing), "test") + " would fail"}
-}
-
-func sayPlanWarnings(term *terminal, warnings []admin.Warning) {
-	for _, w := range warnings {
-		term.say("%s: %s", noteOr("warning", w.Note), w.Text)
-	}
 }
 
 // sayUnintended warns of the effects that the files do not show.
@@ -315,7 +309,7 @@ func (r *applyReview) preview(ctx context.Context, plan *admin.Plan) ([]membersh
 		return nil, nil
 	}
 	audiences := slices.DeleteFunc(changed, func(key membership.AudienceKey) bool { return control.RefOf(key).Kind != control.KindAudience })
-	return sayForecast(r.term, forecast, audiences), nil
+	return sayForecast(r.term, plan, forecast, audiences), nil
 }
 
 func listedItems(items []control.Item) string {

@@ -37,12 +37,12 @@ func sayAnnouncement(term *terminal, a control.Announcement, whom string, counte
 	}
 	term.say("warning: %s is announced to %s at %s, and to whoever qualifies later", a.Audience, whom, a.Format(a.Start))
 	if len(names) == 0 {
-		term.say("  no stored trigger reads it: add one before the start, because each person enters only once")
+		term.say("  no destination sends it yet: add one with `mode: trigger` before the start, because a later one misses those who have entered")
 	} else {
 		term.say("  sent by %s; consent, limits and holdouts apply as usual", strings.Join(names, ", "))
 	}
 	if counted.WithoutZone > 0 {
-		term.say("  without a usable time zone: %d of %d, who get the hours of %s", counted.WithoutZone, counted.People, counted.Zone)
+		term.say("  the time zone is unknown for %d of %d recipients, so %s is used for them", counted.WithoutZone, counted.People, counted.Zone)
 	}
 	for _, s := range a.Senders {
 		if s.Capacity > 0 && s.Capacity < counted.People {

@@ -37,11 +37,16 @@ func TestAnnouncementAsksAtATerminalAndWarnsAScript(t *testing.T) {
 `)
 	const reach = "warning: news is announced to about 4 recipients at 2090-11-26 10:00 Europe/Paris"
 	code, said := runAnswering(t, "n", "apply", file, "--nats", in.url)
-	wantParts(t, said, reach, "no stored trigger", "3 of 4, who get the hours of Europe/Paris", "[y/N]")
+	wantParts(t, said, reach, "no destination sends it", "3 of 4 recipients, so Europe/Paris", "[y/N]")
 	if code == exitOK {
 		t.Error("got exit code 0 after a refusal")
 	}
 	wantParts(t, runIn(t, nil, "apply", file, "--count=false", "--nats", in.url), "exit 0", "announced to everybody who qualifies")
+
+	postponed := write(t, "later.yaml", announcementText("2090-11-27"))
+	for _, args := range [][]string{{"diff"}, {"apply", "--dry-run"}} {
+		wantParts(t, runIn(t, nil, append(args, postponed, "--count", "--nats", in.url)...), "news: 0 members; about 4 enter when it is announced")
+	}
 
 	env := apiEnvironment(t, in, "admin")
 	push := write(t, "push.yaml", "{destination: push, audience: news, mode: trigger, rate: 1/s, max_age: 3s, url: '"+receiver.URL+"'}")

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+
 	"slices"
 
 	"github.com/usher-audiences/usher/internal/server/admin"
@@ -11,17 +13,21 @@ const keepCampaignsUsage = "with --prune: spare the campaigns that were launched
 
 // sayLaunched names the campaigns that were launched outside the files of a pruning change.
 func sayLaunched(term *terminal, plan *admin.Plan) {
+	var kept []string
 	for _, c := range plan.Launched {
 		by := ""
 		if c.By != "" {
 			by = " (last changed by " + oneLine(c.By) + ")"
 		}
 		if c.Kept {
-			term.say("note: the campaign %s%s is not in these files, and stays", c.Name, by)
+			kept = append(kept, c.Name+by)
 			continue
 		}
 		term.say("warning: --prune deletes the campaign %s%s, which was launched outside these files\n"+
 			"  --keep-campaigns spares it, with its audience and measurement", c.Name, by)
+	}
+	if len(kept) > 0 {
+		term.say("note: --keep-campaigns spares %s outside these files: %s", count(len(kept), "campaign"), strings.Join(kept, ", "))
 	}
 }
 

@@ -42,7 +42,7 @@ func TestPruneNamesOrSparesLaunchedCampaigns(t *testing.T) {
 	}
 
 	got = runIn(t, env, "apply", files, "--prune", "--keep-campaigns", "--yes")
-	wantParts(t, got, "exit 0", "- destination/retired", "- unused", "note: the campaign destination/sale")
+	wantParts(t, got, "exit 0", "- destination/retired", "- unused", "spares 1 campaign outside these files: destination/sale")
 	if removed := strings.Count(got, " removed "); removed != 2 || strings.Contains(got, "lift") {
 		t.Errorf("got %d removals, want 2 and no ended measurement:\n%s", removed, got)
 	}

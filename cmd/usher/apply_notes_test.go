@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 func TestApplyReportsOnlyWhatCanApply(t *testing.T) {
@@ -100,5 +102,41 @@ func TestApplyNamesAFailingTest(t *testing.T) {
 	}
 	if code, stderr := onTerminal(failing + "status: paused"); code != exitOK {
 		t.Errorf("a pause: got the exit code %d, want no question\n%s", code, stderr)
+	}
+}
+
+func TestEachKindOfNoteIsPrintedOnce(t *testing.T) {
+	t.Parallel()
+	at := func(line int) audience.Place { return audience.Place{File: "a.yaml", Line: line, Column: 1} }
+	found := audience.Diagnostics{
+		{Place: at(1), Note: true, Message: "kept for 30d", Remedy: "shorten it"},
+		{Place: at(2), Message: "never true", Remedy: "correct it", Excerpt: "  | two"},
+		{Place: at(3), Note: true, Message: "kept for 60d", Remedy: "shorten it"},
+		{Place: at(4), Message: "never true", Remedy: "correct it", Excerpt: "  | four"},
+		{Place: at(5), Note: true, Message: "kept for 30d", Remedy: "shorten it"},
+		{Place: at(6), Note: true, Message: "alone", Excerpt: "  | six"},
+		{Note: true, Message: "unrelated"},
+	}
+	const want = `note: a.yaml:1:1: kept for 30d (also: a.yaml:5:1)
+      a.yaml:3:1: kept for 60d
+  shorten it
+warning: a.yaml:2:1: never true
+  | two
+  correct it
+warning: a.yaml:4:1: never true
+  | four
+  correct it
+note: a.yaml:6:1: alone
+  | six
+note: unrelated
+`
+	var brief, verbose strings.Builder
+	sayWarnings(&terminal{err: &brief}, found)
+	if got := brief.String(); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+	sayWarnings(&terminal{err: &verbose, verbose: true}, found)
+	for _, d := range found {
+		wantParts(t, verbose.String(), d.String())
 	}
 }

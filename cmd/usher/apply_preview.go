@@ -107,7 +107,7 @@ func countMembers(ctx context.Context, in admin.Installation, keys []membership.
 
 // sayForecast reports each audience's entries and exits, and returns the audiences that would lose more than
 // a tenth of their members.
-func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.AudienceKey) (emptying []membership.AudienceKey) {
+func sayForecast(term *terminal, plan *admin.Plan, f *recorded.Forecast, changed []membership.AudienceKey) (emptying []membership.AudienceKey) {
 	keys := slices.Clone(changed)
 	for key, m := range f.Audiences {
 		if m.Enter+m.Leave > 0 {
@@ -118,9 +118,9 @@ func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.Audi
 	for _, key := range slices.Compact(keys) {
 		m := f.Moves(key)
 		if f.Rough {
-			term.say("%s (estimate): %s", key, formatMoves(m))
+			term.say("%s (estimate): %s", key, formatForecast(plan, f, key))
 		} else {
-			sayMoves(term, key, m)
+			term.say("%s: %s", key, formatForecast(plan, f, key))
 		}
 		if 10*m.Leave > m.Members {
 			emptying = append(emptying, key)
@@ -148,6 +148,22 @@ func sayForecastBasis(term *terminal, f *recorded.Forecast) {
 // sayMoves reports one audience's size, entries and exits.
 func sayMoves(term *terminal, key membership.AudienceKey, m recorded.Moves) {
 	term.say("%s: %s", key, formatMoves(m))
+}
+
+// formatForecast is formatMoves for an audience that may be an announcement. Its recipients enter at its start, so
+// they are not among the entries that the change itself causes.
+func formatForecast(plan *admin.Plan, f *recorded.Forecast, key membership.AudienceKey) string {
+	m := f.Moves(key)
+	announced := slices.ContainsFunc(plan.Announcements, func(a control.Announcement) bool { return a.Audience == key })
+	if !announced || m.Enter+m.Return > 0 {
+		return formatMoves(m)
+	}
+	for _, r := range f.Recipients {
+		if r.Audience == key && r.People > 0 {
+			return fmt.Sprintf("%s; about %d enter when it is announced, %d leave now", count(m.Members, "member"), r.People, m.Leave)
+		}
+	}
+	return formatMoves(m)
 }
 
 func formatMoves(m recorded.Moves) string {

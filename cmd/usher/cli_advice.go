@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -9,18 +10,100 @@ import (
 
 const verboseUsage = "show each warning's source line, each incomplete condition, and the preview's log positions"
 
-// advice is a warning or a note. Its remedy may be empty.
-type advice struct{ text, remedy string }
+// advice is a warning or a note.
+type advice struct {
+	note   bool
+	about  string // a place or a definition, if text does not name it
+	text   string
+	remedy string // may be empty
+	// full is the whole finding with its source line, or empty. It is printed if no other is of the same kind.
+	full string
+}
 
-// sayAdvice prints a remedy once, below the consecutive lines that share it.
+// sameKind reports whether two findings are printed as one. A warning with a source line is a mistake to correct in
+// that line, so it always stands alone.
+func (a *advice) sameKind(b *advice) bool {
+	if a.note != b.note || a.remedy != b.remedy {
+		return false
+	}
+	if !a.note && a.full != "" {
+		return false
+	}
+	return a.remedy != "" || a.text == b.text
+}
+
+// sayAdvice prints each kind of finding once, and a remedy once below the consecutive kinds that share it:
+//
+//	note: banner: has seen events only since 3 January 2027; complete on 2 February 2027 (also: email, push)
+//	      reminder: has seen events only since 3 January 2027; complete on 6 January 2027
+//	  load the earlier events with `usher import`
 func sayAdvice(term *terminal, all []advice) {
-	for i, a := range all {
-		term.sayText(a.text)
-		shared := i+1 < len(all) && all[i+1].remedy == a.remedy
-		if a.remedy != "" && !shared {
-			term.say("  %s", a.remedy)
+	kinds := groupAdvice(all, (*advice).sameKind)
+	for i, kind := range kinds {
+		first := kind[0]
+		label := noteOr("warning", first.note) + ": "
+		if len(kind) == 1 && first.full != "" {
+			term.say("%s%s", label, first.full)
+			continue
+		}
+		term.say("%s%s", label, strings.Join(adviceLines(kind), "\n"+strings.Repeat(" ", len(label))))
+		shared := i+1 < len(kinds) && kinds[i+1][0].remedy == first.remedy
+		if first.remedy != "" && !shared {
+			term.say("  %s", first.remedy)
 		}
 	}
+}
+
+// groupAdvice returns the groups in the order of their first findings.
+func groupAdvice(all []advice, same func(a, b *advice) bool) (groups [][]advice) {
+	for _, a := range all {
+		if i := slices.IndexFunc(groups, func(group []advice) bool { return same(&group[0], &a) }); i >= 0 {
+			groups[i] = append(groups[i], a)
+		} else {
+			groups = append(groups, []advice{a})
+		}
+	}
+	return groups
+}
+
+// adviceLines returns each different text once, with everything that it is about.
+func adviceLines(kind []advice) (lines []string) {
+	for _, group := range groupAdvice(kind, func(a, b *advice) bool { return a.text == b.text }) {
+		var about []string
+		for _, a := range group {
+			if a.about != "" && !slices.Contains(about, a.about) {
+				about = append(about, a.about)
+			}
+		}
+		line := group[0].text
+		if len(about) > 0 {
+			line = about[0] + ": " + line
+		}
+		if len(about) > 1 {
+			line += " (also: " + strings.Join(about[1:], ", ") + ")"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func sayWarnings(term *terminal, found audience.Diagnostics) {
+	sayPlanWarnings(term, admin.Warnings(found))
+}
+
+func sayPlanWarnings(term *terminal, warnings []admin.Warning) {
+	var all []advice
+	for _, w := range warnings {
+		a := advice{note: w.Note, text: w.Message, remedy: w.Remedy, full: w.Text}
+		if strings.HasPrefix(w.Text, w.Place+": ") { // not every finding has a place
+			a.about = w.Place
+		}
+		if term.verbose || w.Message == "" { // an older node sends only the text
+			a = advice{note: w.Note, text: w.Text}
+		}
+		all = append(all, a)
+	}
+	sayAdvice(term, all)
 }
 
 // sayUnconditional reports the warnings that hold in any installation, and returns the other findings.
@@ -55,11 +138,11 @@ func sayLogWarnings(term *terminal, warnings []admin.Warning) {
 	}
 	var all []advice
 	for _, w := range firsts {
-		text := noteOr("warning", w.Note) + ": " + w.Place + ": " + w.Message
+		text := w.Message
 		if n := places[advice{text: w.Message, remedy: w.Remedy}]; n > 1 {
 			text += " (" + count(n, "place") + "; --verbose shows them)"
 		}
-		all = append(all, advice{text: text, remedy: w.Remedy})
+		all = append(all, advice{note: w.Note, about: w.Place, text: text, remedy: w.Remedy})
 	}
 	sayAdvice(term, all)
 }

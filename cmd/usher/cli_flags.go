@@ -18,7 +18,7 @@ import (
 
 const (
 	forgetAnonymousUsage = "idle time after which an anonymous visitor expires, or off"
-	forgetBlankUsage     = "expire anonymous visitors whose state no definition can use"
+	forgetBlankUsage     = "if nothing that an anonymous visitor did matters to a rule, expire them"
 	// forgetBlankOffline is the retention of blank visitors in an installation with the default --retention.
 	forgetBlankOffline = audience.Millis((bus.KeepDefault + 48*time.Hour) / time.Millisecond)
 )

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -31,22 +30,38 @@ func sayHistoryUnknown(term *terminal, reason string) {
 	}
 }
 
-// sayGaps says one sentence for each definition that has incomplete conditions.
+// sayGaps reports the definitions that have incomplete conditions, with their dates.
 func sayGaps(term *terminal, gaps []history.Condition) {
+	const detailBreak = "\n           " // deeper than the definitions
 	summaries := history.Summarize(gaps)
 	var shown []advice
 	for _, s := range summaries {
-		text := fmt.Sprintf("%s: %s: %s", noteOr("warning", !s.Admits), s.Key, oneLine(s.Problem))
+		text := oneLine(s.Problem)
 		if term.verbose {
-			text += "\n    " + strings.Join(s.Details, "\n    ")
+			text += detailBreak + strings.Join(s.Details, detailBreak)
 		} else if len(shown) == gapsShown {
 			break
 		}
-		shown = append(shown, advice{text: text, remedy: strings.Join(s.Remedies, "\n  ")})
+		shown = append(shown, advice{note: !s.Admits, about: string(s.Key), text: text, remedy: strings.Join(s.Remedies, "\n  ")})
 	}
 	sayAdvice(term, shown)
 	if more := len(summaries) - len(shown); more > 0 {
 		term.say("%s with incomplete history: `usher doctor --all` lists them", count(more, "more definition"))
+	}
+}
+
+// sayGapsBriefly is sayGaps below a list of all definitions. It only names those that cannot have wrong members,
+// because apply has given their dates already.
+func sayGapsBriefly(term *terminal, gaps []history.Condition) {
+	var harmless []membership.AudienceKey
+	for _, s := range history.Summarize(gaps) {
+		if !s.Admits {
+			harmless = append(harmless, s.Key)
+		}
+	}
+	sayGaps(term, slices.DeleteFunc(slices.Clone(gaps), func(c history.Condition) bool { return slices.Contains(harmless, c.Key) }))
+	if len(harmless) > 0 {
+		term.say("note: earlier events are missing from the history of %s\n  `usher doctor` has the dates, and says how to load those events", listed(harmless))
 	}
 }
 

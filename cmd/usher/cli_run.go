@@ -129,10 +129,14 @@ Older spellings, which still work:
 // asUsage makes wrong arguments a usage error.
 func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			return &usageError{err: err}
+		err := check(cmd, args)
+		if err == nil {
+			return nil
 		}
-		return nil
+		if strings.Contains(err.Error(), "arg(s)") { // cobra's message does not say which arguments it wants
+			return usagef("got %s, but expected: %s %s", count(len(args), "argument"), cmd.Parent().CommandPath(), cmd.Use)
+		}
+		return &usageError{err: err}
 	}
 }
 

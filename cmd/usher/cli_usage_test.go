@@ -199,3 +199,8 @@ func TestTooManyAudiences(t *testing.T) {
 		t.Errorf("one more: %v, exit code %d", err, exitCode(err))
 	}
 }
+
+func TestWrongNumberOfArgumentsNamesTheExpectedOnes(t *testing.T) {
+	t.Parallel()
+	wantParts(t, runIn(t, nil, "validate"), "exit 2", "got 0 arguments, but expected: usher validate FILE|DIR...")
+}

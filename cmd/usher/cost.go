@@ -39,9 +39,7 @@ Notes name the definitions that keep anonymous visitors from expiring early.
 		if err != nil {
 			term.say("cannot tell which definitions keep anonymous visitors: %v", err)
 		}
-		for _, note := range notes {
-			term.say("note: %s", note)
-		}
+		sayWarnings(term, notes)
 		return ctx.Err()
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 func newDiff(term *terminal) *cobra.Command {
@@ -66,7 +67,12 @@ func printDiff(_ context.Context, r *applyReview, plan *admin.Plan) error {
 	for _, item := range slices.Concat(changes, movedByOthers(plan, r.forecast)) {
 		line := diffLine{newChangeLine(item, plan.Revision, r.forecast), []diffField{}}
 		if !r.term.asJSON {
-			printDifference(r.term, item, fields[item.Ref()], &line.changeLine)
+			moves := ""
+			if line.Members != nil {
+				moves = ": " + formatForecast(plan, r.forecast, membership.AudienceKey(item.Name))
+			}
+			r.term.print("%s %s%s", changeSign(item.Change), item.Ref(), moves)
+			printChangedFields(r.term, fields[item.Ref()])
 			continue
 		}
 		for _, f := range fields[item.Ref()] {
@@ -104,13 +110,7 @@ func movedByOthers(plan *admin.Plan, forecast *recorded.Forecast) (moved []contr
 	return moved
 }
 
-func printDifference(term *terminal, item control.Item, fields []admin.Field, line *changeLine) {
-	if line.Members == nil {
-		term.print("%s %s", changeSign(item.Change), item.Ref())
-	} else {
-		moves := recorded.Moves{Members: *line.Members, Enter: *line.Enter, Leave: *line.Leave, Delayed: line.Delayed, Return: line.Return}
-		term.print("%s %s: %s", changeSign(item.Change), item.Ref(), formatMoves(moves))
-	}
+func printChangedFields(term *terminal, fields []admin.Field) {
 	for _, f := range fields {
 		switch {
 		case f.Before == "":

@@ -129,6 +129,11 @@ func printDoctorFindings(term *terminal, findings []bus.Finding, all bool) {
 	term.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
 	for i := 0; i < len(findings); i++ {
 		f := &findings[i]
+		if notes := leadingNotes(findings[i:]); len(notes) > 1 && !all {
+			printFindingLines(term, f, adviceLines(notes))
+			i += len(notes) - 1
+			continue
+		}
 		similar := doctor.CountSimilar(findings, i)
 		if similar > similarMax && !all {
 			printFinding(term, f, fmt.Sprintf("and %d similar findings: --all lists them", similar-1))
@@ -143,15 +148,35 @@ func printDoctorFindings(term *terminal, findings []bus.Finding, all bool) {
 	}
 }
 
+// leadingNotes returns the first findings, as long as they are notes of one check with one remedy.
+func leadingNotes(findings []bus.Finding) (notes []advice) {
+	for _, f := range findings {
+		if f.Severity != bus.Note || f.Check != findings[0].Check || f.Remedy != findings[0].Remedy {
+			break
+		}
+		notes = append(notes, advice{about: f.About, text: f.Found})
+	}
+	return notes
+}
+
 func printFinding(term *terminal, f *bus.Finding, more string) {
-	const indent = "                       "
 	text := f.Found
 	if f.About != "" {
 		text = f.About + ": " + text
 	}
-	term.print("%-8s %-13s %s", f.Severity, f.Check, text)
+	lines := []string{text}
 	for line := range strings.Lines(more) {
-		term.print("%s(%s)", indent, strings.TrimSpace(line))
+		lines = append(lines, "("+strings.TrimSpace(line)+")")
+	}
+	printFindingLines(term, f, lines)
+}
+
+// printFindingLines prints a finding with the given lines in the column FOUND.
+func printFindingLines(term *terminal, f *bus.Finding, lines []string) {
+	const indent = "                       "
+	term.print("%-8s %-13s %s", f.Severity, f.Check, lines[0])
+	for _, line := range lines[1:] {
+		term.print("%s%s", indent, line)
 	}
 	if f.Remedy != "" {
 		term.lines(indent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+indent+"   "))

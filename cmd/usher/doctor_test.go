@@ -20,6 +20,7 @@ func TestDoctor(t *testing.T) {
 	out, _ := mustRun(t, "doctor", "--nats", i.url)
 	for _, want := range []string{
 		`(?m)^ok +reachability +usher: nats://`,
+		`(?m)^ok +version +usher.servers: the embedded server`,
 		`(?m)^ok +mapping +.*mapped to 2 partitions`,
 		`(?m)^ok +streams +15 of 15 streams`,
 		`(?m)^note +permissions +the server does not require authentication\n +-> configure accounts`,
@@ -81,5 +82,27 @@ func TestDoctorSumsUp(t *testing.T) {
 	}
 	if got := printed(true); strings.Count(got, "it does not exist") != 5 || strings.Contains(got, "similar findings") {
 		t.Errorf("with --all:\n%s", got)
+	}
+}
+
+func TestDoctorPrintsEachKindOfNoteOnce(t *testing.T) {
+	t.Parallel()
+	findings := []bus.Finding{
+		{Severity: bus.Note, Check: "history", About: "a", Found: "since May", Remedy: "import"},
+		{Severity: bus.Note, Check: "history", About: "b", Found: "since June", Remedy: "import"},
+		{Severity: bus.Note, Check: "history", About: "c", Found: "since May", Remedy: "import"},
+		{Severity: bus.Note, Check: "history", About: "d", Found: "since May", Remedy: "import orders"},
+	}
+	const want = `SEVERITY CHECK         FOUND
+note     history       a: since May (also: c)
+                       b: since June
+                       -> import
+note     history       d: since May
+                       -> import orders
+`
+	var out strings.Builder
+	printDoctorFindings(&terminal{out: &out}, findings, false)
+	if got := out.String(); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }

@@ -71,7 +71,11 @@ func get(ctx context.Context, term *terminal, in admin.Installation, query *admi
 	}
 	sayMissedStart(term, listing)
 	sayHistoryUnknown(term, listing.HistoryError)
-	sayGaps(term, listing.Incomplete)
+	if query.Name == "" {
+		sayGapsBriefly(term, listing.Incomplete)
+	} else {
+		sayGaps(term, listing.Incomplete)
+	}
 	return nil
 }
 

@@ -111,7 +111,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	daysVar(f, &s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
 	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; given alone, it turns --forget-blank off"+
 		"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
-	switchVar(f, &s.forgetBlank, "forget-blank", forgetBlankUsage+" after --retention and two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
+	switchVar(f, &s.forgetBlank, "forget-blank", forgetBlankUsage+" after --retention plus two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; stored for all nodes, and unchanged if omitted")
 	f.BoolVar(&s.changeNoActivity, "change-no-activity", false,

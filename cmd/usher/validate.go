@@ -140,12 +140,6 @@ func printFindings(term *terminal, severity string, found audience.Diagnostics) 
 	return nil
 }
 
-func sayWarnings(term *terminal, warnings audience.Diagnostics) {
-	for _, w := range warnings {
-		term.say("%s: %s", noteOr("warning", w.Note), w)
-	}
-}
-
 func noteOr(severity string, note bool) string {
 	if note {
 		return "note"

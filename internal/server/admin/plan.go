@@ -129,7 +129,8 @@ type Warning struct {
 	Remedy  string `json:"remedy,omitempty"`
 }
 
-func warnings(found audience.Diagnostics) (all []Warning) {
+// Warnings converts diagnostics.
+func Warnings(found audience.Diagnostics) (all []Warning) {
 	for _, d := range found {
 		bare := audience.Diagnostic{Message: d.Message, Nearest: d.Nearest, Remedy: d.Remedy}
 		message, remedy, _ := strings.Cut(bare.String(), "\n  ")
@@ -176,11 +177,11 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	if len(plan.Stops) == 0 && !plan.Cancels {
 		if found, err := d.svc.TwoSourceWarnings(ctx, planned); err == nil {
-			plan.LogWarnings = append(plan.LogWarnings, warnings(planned.Documents.Sorted(found))...)
+			plan.LogWarnings = append(plan.LogWarnings, Warnings(planned.Documents.Sorted(found))...)
 		}
 	}
 	d.checkFit(ctx, planned, plan)
-	plan.FailingTests = warnings(planned.Documents.Sorted(d.svc.FailingTests(ctx, planned)))
+	plan.FailingTests = Warnings(planned.Documents.Sorted(d.svc.FailingTests(ctx, planned)))
 	plan.FalsePremises = d.svc.FalsePremises(ctx, planned)
 	if err := d.compare(ctx, r, planned.Documents.Definitions, plan); err != nil {
 		return nil, err
@@ -199,7 +200,7 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	keys := plan.Definitions()
 	changed := slices.DeleteFunc(slices.Clone(documents.Definitions), func(def *audience.Definition) bool { return !slices.Contains(keys, def.Audience) })
 	if short, err := backtest.CheckBackfill(ctx, d.conn, changed, time.Now()); err == nil {
-		plan.LogWarnings = warnings(documents.Sorted(short))
+		plan.LogWarnings = Warnings(documents.Sorted(short))
 	}
 	unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now())
 	if err != nil {
@@ -209,7 +210,7 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	unseen = documents.WithoutSupplied(unseen, func(ref control.Ref) bool { return !plan.Has(ref, control.Unchanged) })
 	history.AddEditLosses(ctx, d.conn, documents.Definitions, unseen)
 	if unseen = documents.Applicable(unseen, plan.Changes(), nil); len(unseen) > 0 {
-		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events
+		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, Warnings(documents.Sorted(unseen))...), events
 	}
 }
 
@@ -232,7 +233,7 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 		plan.FitError = err.Error()
 		return
 	}
-	plan.FitWarnings = warnings(append(review.Warnings, d.missingSecrets(ctx, planned.Documents)...))
+	plan.FitWarnings = Warnings(append(review.Warnings, d.missingSecrets(ctx, planned.Documents)...))
 	plan.Triggers, plan.Timing = review.Triggers, review.Timing
 	changed, changes := plan.Definitions(), plan.Changes()
 	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {

@@ -174,6 +174,63 @@ func TestDisconnectedTermCountsNoNodeAsDead(t *testing.T) {
 	})
 }
 
+// Rule 36d. The request is sent, but the connection ends before the peer's response can arrive.
+func TestClaimFailsIfItsNodeIsDisconnectedMeanwhile(t *testing.T) {
+	simulateJobs(t, jobFields, func(c *jobCluster) {
+		a := c.start("a")
+		c.playPeer(func(*jobsRequest) jobsResponse {
+			a.die()
+			return jobsResponse{Running: []runningJob{{Seq: c.first, Key: "ann"}}}
+		})
+		firstAttempt := time.Now().Add(-silenceMax) // so this attempt would count a silent node as dead
+		if got := a.claimGroup(c.Context(), &c.destination(a).Config, nil, firstAttempt); got != nil {
+			c.Errorf("got a claim with the responses of %d of 2 nodes, want no claim", len(got.responses))
+		}
+	})
+}
+
+// Rule 36e.
+func TestStoppingNodeStaysUntilItsLastResultIsRead(t *testing.T) {
+	simulateJobs(t, jobFields, func(c *jobCluster) {
+		a := c.start("a")
+		c.toggle("ann", "ann")
+		ack := c.take("ann entered")
+		c.movePin(c.start("b"))
+		go func() {
+			a.FinishWork(c.Context())
+			a.die()
+		}()
+
+		// The job ends just after b has asked about it, so a is idle long before b asks again.
+		requests, err := c.nc.SubscribeSync(subjectJobs)
+		testutil.Must(c, err)
+		_, err = requests.NextMsg(time.Second)
+		testutil.Must(c, err)
+		pass(time.Millisecond)
+		c.reply(ack, work.Ack)
+
+		pass(time.Second)
+		if !a.conn.NATS().IsClosed() {
+			c.Error("the node still runs a second after its last job")
+		}
+		c.take("ann exited")
+	})
+}
+
+// Rule 36e.
+func TestStoppingNodeWaitsThreeSecondsForAPeerThatNeverAsks(t *testing.T) {
+	simulateJobs(t, jobFields, func(c *jobCluster) {
+		a := c.start("a")
+		c.toggle("ann")
+		ack := c.take("ann entered")
+		c.join("silent")
+		ended := time.Now().Add(time.Second)
+		time.AfterFunc(time.Until(ended), func() { _ = c.nc.Publish(ack, []byte(work.Ack)) })
+		c.finishWork(a, time.Minute)
+		c.expectElapsed(ended, 3*time.Second, 4*time.Second)
+	})
+}
+
 // Rule 36e.
 func TestStoppingNodesJobsAreAdopted(t *testing.T) {
 	offers := map[time.Duration]time.Duration{time.Hour: 10 * time.Second, 15 * time.Second: 5 * time.Second}

@@ -18,7 +18,7 @@ func (s *services) whyQuery() api.Query {
 	}, func(ctx context.Context, r *why.Request) (*why.Report, error) {
 		reader := why.Reader{
 			Destinations: s.node.destinations, Logs: s.logs, Definitions: s.node.Definitions, Newest: s.node.conn.Definitions().Newest,
-			Replays: &s.replays,
+			Level: s.node.conn.Definitions().Level, Replays: &s.replays,
 			Inspect: func(ctx context.Context, key membership.UserKey) (*actors.Inspection, error) {
 				return call[actors.Inspection](ctx, s.routed(inspectRoute()), keyRequest{key})
 			},

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -31,13 +32,15 @@ type person struct {
 	since    int64
 	moreIDs  bool
 	imported bool
+	// level is the installation's. It selects the rules of a time zone in an event's filter.
+	level level.Level
 }
 
 func (g *gatherer) person(ctx context.Context, key membership.UserKey) (*person, error) {
 	if p := g.people[key]; p != nil {
 		return p, nil
 	}
-	p := &person{ids: make(map[membership.UserKey]*actors.Inspection)}
+	p := &person{ids: make(map[membership.UserKey]*actors.Inspection), level: g.level}
 	for queue := []membership.UserKey{key}; len(queue) > 0; queue = queue[1:] {
 		if p.ids[queue[0]] != nil {
 			continue
@@ -144,7 +147,7 @@ func (p *person) matching(m *audience.Match) (found []int, decided bool) {
 	}
 	once := []audience.Operator{{Op: audience.OpGte, Operand: 1.0}}
 	alone := &audience.Definition{Audience: "match", When: &audience.Count{Match: *m, Count: once, Within: audience.Window{Lifetime: true}}}
-	set, err := rules.Compile(1, []audience.Versioned{{Definition: alone, Version: 1}})
+	set, err := rules.CompileAt(rules.EvaluationVersion, p.level, 1, []audience.Versioned{{Definition: alone, Version: 1}})
 	if err != nil {
 		return nil, false
 	}

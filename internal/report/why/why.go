@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -87,7 +88,9 @@ type Reader struct {
 	// Definitions returns the audiences of a revision, and Newest the last stored revision.
 	Definitions func(ctx context.Context, revision uint64) ([]audience.Versioned, error)
 	Newest      func(context.Context) (uint64, error)
-	Replays     *Replays
+	// Level returns the installation's level.
+	Level   func(context.Context) (level.Level, error)
+	Replays *Replays
 }
 
 // campaign is a stored trigger of one audience.
@@ -112,6 +115,9 @@ func (r *Reader) Read(ctx context.Context, q *Request) (*Report, error) {
 		return report, nil
 	}
 	g := &gatherer{Reader: r, people: make(map[membership.UserKey]*person)}
+	if g.level, err = r.Level(ctx); err != nil {
+		return nil, err
+	}
 	for _, key := range []membership.UserKey{q.Key, known.SignedInAs} {
 		for i := 0; key != "" && i < len(campaigns); i++ {
 			answers, err := g.answers(ctx, &campaigns[i], key)
@@ -161,6 +167,7 @@ func find(all []audience.Versioned, key membership.AudienceKey) *audience.Defini
 // gatherer reads each key once for a report.
 type gatherer struct {
 	*Reader
+	level  level.Level
 	people map[membership.UserKey]*person
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
@@ -77,6 +78,7 @@ func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, 
 	set, err := rules.Compile(1, versioned)
 	testutil.Must(t, err)
 	f := &facts{campaign: &campaign{Status: destination.Status{Channel: "email"}}, person: &person{Inspection: new(actors.Inspection)}, rule: all[key], all: all}
+	f.level = set.Level()
 	heldOut := key
 	if all[key].Holdout == nil {
 		heldOut = "a"
@@ -349,6 +351,24 @@ func TestRepeatedRequestReplaysOnlyAfterAChange(t *testing.T) {
 		}
 		if replays != c.want {
 			t.Errorf("%s: got %d replays for three requests, want %d", c.name, replays, c.want)
+		}
+	}
+}
+
+// In December 2026, noon in Vancouver is 20:00 UTC at level 22, and 19:00 UTC at level 23.
+func TestFilterUsesTheZonesOfTheInstallationsLevel(t *testing.T) {
+	t.Parallel()
+	const rule = "{audience: a, when: {event: Booked, where: {starts: {within_next: 1h, tz: America/Vancouver}}}}"
+	parsed, err := rules.Parse("", []byte(rule))
+	testutil.Must(t, err)
+	booked := &journal.Event{
+		At: time.Date(2026, 12, 15, 19, 30, 0, 0, time.UTC).UnixMilli(), Type: "track", Name: "Booked",
+		Body: []byte(`{"userId":"ann","event":"Booked","properties":{"starts":"2026-12-15T12:00:00"}}`),
+	}
+	for at, want := range map[level.Level]int{22: 1, 23: 0} {
+		ann := &person{events: []*journal.Event{booked}, level: at}
+		if found, decided := ann.matching(&parsed[0].When.(*audience.Count).Match); !decided || len(found) != want {
+			t.Errorf("level %d: got %d matching events and decided %t, want %d and true", at, len(found), decided, want)
 		}
 	}
 }

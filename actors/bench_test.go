@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -186,7 +187,15 @@ func await(b testing.TB, n *Node, so func(PartitionStatus) bool) {
 	b.Helper()
 	poll := time.NewTicker(100 * time.Microsecond)
 	defer poll.Stop()
-	for !so(n.Status().Partitions[0]) {
+	var seq uint64
+	progressed := time.Now() // a benchmark may take longer than the timeout
+	for s := n.Status().Partitions[0]; !so(s); s = n.Status().Partitions[0] {
+		if s.Seq != seq {
+			seq, progressed = s.Seq, time.Now()
+		}
+		if time.Since(progressed) > testutil.Timeout {
+			b.Fatalf("after %v without progress: got %+v", testutil.Timeout, s)
+		}
 		<-poll.C
 	}
 }

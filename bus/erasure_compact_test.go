@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -57,8 +59,13 @@ func TestSaysWhereErasedMayBe(t *testing.T) {
 	retained := make(chan error, 1)
 	go func() { retained <- b.Retain(ctx, bus.Retention{}) }()
 	line := ""
+	deadline := time.After(testutil.Timeout)
 	for !strings.Contains(line, "old copies of erased data") {
-		line = <-said
+		select {
+		case line = <-said:
+		case <-deadline:
+			t.Fatalf("the log ends with %q, want a line about old copies", line)
+		}
 	}
 	if !strings.Contains(line, "the servers' replication logs and indexes follow") {
 		t.Errorf("the index of subjects is still there, and it says: %s", line)

@@ -2,12 +2,14 @@ package bus_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestSameMessageID checks that a new event with a reused Nats-Msg-Id is stored, and not only acknowledged.
@@ -25,8 +27,10 @@ func TestSameMessageID(t *testing.T) {
 		return !ack.Duplicate
 	}
 	send(`{"type":"track","event":"Seen","userId":"ada"}`)
-	stored := false
-	for !stored { // until the duplicate window has passed
-		stored = send(`{"type":"track","event":"Bought","userId":"ada"}`)
-	}
+	testutil.Eventually(t, func() error { // until the duplicate window has passed
+		if !send(`{"type":"track","event":"Bought","userId":"ada"}`) {
+			return errors.New("the event still counts as a duplicate")
+		}
+		return nil
+	})
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // overflowLog signals when the server logs that too many bytes wait for one connection.
@@ -35,11 +37,12 @@ func TestLargeBacklog(t *testing.T) {
 	s := newSiteOn(t, embedded.Config{Partitions: partitions, Logger: slog.New(slog.NewTextHandler(overflow, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	event := make([]byte, 31<<10)
 	for p := range partitions {
+		deadline := time.Now().Add(testutil.Timeout)
 		for stored := uint64(0); stored < messages; {
 			ack, err := s.js.Publish(t.Context(), subject.Log(p, partition.EventMessage), event)
 			if err == nil {
 				stored = ack.Sequence
-			} else if !bus.Passes(err) {
+			} else if !bus.Passes(err) || time.Now().After(deadline) {
 				t.Fatal(err)
 			}
 		}

@@ -2,6 +2,7 @@ package bus_test
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -75,9 +77,12 @@ func TestBatchStopsAtRefusal(t *testing.T) {
 	s.configureLog(1, func(cfg *jetstream.StreamConfig) { cfg.MaxBytes = 2000 })
 	next := s.watchTransfers(1)
 	stored := s.appendBatch(1, 10, 5000, 10)
-	for m := next(); inBatch(m) || len(m.Data) < 5000; { // until the large one is retried
-		m = next()
-	}
+	testutil.Eventually(t, func() error {
+		if m := next(); inBatch(m) || len(m.Data) < 5000 {
+			return errors.New("the large transfer was not retried by itself")
+		}
+		return nil
+	})
 	<-s.appendBatch(0, 10, 10)
 	if got := s.transferOrder(1); !slices.Equal(got, []int{0}) {
 		t.Errorf("the full log has the transfers %v, want only 0", got)

@@ -1,16 +1,17 @@
 package bus
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -94,9 +95,12 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 	save(2 * followLag)
 	var batches atomic.Int32
 	b.ScanSnapshotsAfter(make(chan struct{}), 0, partition.ScanSnapshots{Scan: 1}, func(partition.SnapshotsScanned) { batches.Add(1) })
-	for tick := time.Tick(time.Millisecond); b.local.fileFor(0, membership.UserKey(fmt.Sprint("u", stored))) == nil; {
-		<-tick
-	}
+	testutil.Eventually(t, func() error {
+		if b.local.fileFor(0, membership.UserKey(fmt.Sprint("u", stored))) == nil {
+			return errors.New("the local copy lacks the last snapshot")
+		}
+		return nil
+	})
 	if got := batches.Load(); got != 0 {
 		t.Errorf("during a long takeover: got %d batches, want 0", got)
 	}

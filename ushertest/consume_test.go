@@ -153,15 +153,16 @@ func TestConsumeDeadLetters(t *testing.T) {
 	ctx := t.Context()
 	var parked []usher.Parked
 	fail := func(context.Context, usher.Parked) error { return broken }
-	for {
+	testutil.Eventually(t, func() error {
 		done, err := i.Client.ConsumeParked(ctx, "mailer", "carts", fail)
 		if errors.Is(err, broken) && done == 0 {
-			break
+			return nil
 		}
-		if err != nil || done != 0 { // otherwise the server has not recorded it yet
+		if err != nil || done != 0 {
 			t.Fatalf("while it fails: %d done, %v", done, err)
 		}
-	}
+		return errors.New("the server has not recorded the dead letter")
+	})
 	keep := func(_ context.Context, p usher.Parked) error {
 		parked = append(parked, p)
 		return nil
@@ -237,12 +238,14 @@ func TestLookups(t *testing.T) {
 	}
 	publish(t, i, "Bought", "gone")
 	i.Await(usher.Exited, "carts", "gone")
-	for n := 0; n != 3; { // the owner's index lags the stream a little
-		var err error
-		if n, err = c.Count(ctx, "carts"); err != nil {
-			t.Fatal(err)
+	testutil.Eventually(t, func() error { // the owner's index lags the stream a little
+		n, err := c.Count(ctx, "carts")
+		testutil.Must(t, err)
+		if n != 3 {
+			return fmt.Errorf("got %d members, want 3", n)
 		}
-	}
+		return nil
+	})
 	for key, want := range map[usher.UserKey]bool{"a": true, "gone": false, "nobody": false} {
 		if got, err := c.IsMember(ctx, "carts", key); err != nil || got != want {
 			t.Errorf("%s is a member: %t, %v", key, got, err)

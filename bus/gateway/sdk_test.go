@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -176,10 +178,12 @@ func TestRestartDoesNotShow(t *testing.T) {
 	ctx, noticed := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() { stopped <- server.Stop(ctx, time.Hour, func() error { return nil }) }()
-	for told := false; !told; { // the balancer
-		status, _ := ask("/healthz")
-		told = status != http.StatusOK
-	}
+	testutil.Eventually(t, func() error { // as a load balancer does
+		if status, _ := ask("/healthz"); status == http.StatusOK {
+			return errors.New("the stopping server still reports that it is healthy")
+		}
+		return nil
+	})
 	if status, closed := ask("/v1/track"); status != http.StatusOK || !closed {
 		t.Errorf("while it stops: got %d, closed %t", status, closed)
 	}

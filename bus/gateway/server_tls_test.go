@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"log/slog"
 	"math/big"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/gateway"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // certify writes a certificate with a serial number into two files.
@@ -89,11 +91,15 @@ func TestCertificate(t *testing.T) {
 		t.Errorf("got certificate %d, want 1", got)
 	}
 	certify(t, 2, cert, filepath.Join(t.TempDir(), "another")) // the key does not fit yet
-	for len(complaint) == 0 {
+	testutil.Eventually(t, func() error {
 		if got := serial(); got != 1 {
 			t.Fatalf("got certificate %d, whose key is another", got)
 		}
-	}
+		if len(complaint) == 0 {
+			return errors.New("got no complaint about the key")
+		}
+		return nil
+	})
 	certify(t, 3, cert, key)
 	for end := time.Now().Add(time.Minute); serial() != 3; {
 		if time.Now().After(end) {

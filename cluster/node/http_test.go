@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -51,17 +52,27 @@ func TestLookups(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for counts := (AllCounts{}); counts.Audiences["buyers"].Members < people; { // the owner gets the acknowledgements a little later
+	testutil.Eventually(t, func() error { // the owner gets the acknowledgements a little later
+		var counts AllCounts
 		get(t, n, "/v1/audiences", http.StatusOK, &counts)
-	}
+		if got := counts.Audiences["buyers"].Members; got < people {
+			return fmt.Errorf("got %d members, want %d", got, people)
+		}
+		return nil
+	})
 	if err := client.PublishAsync(t.Context(), usher.Event{Type: "identify", UserID: string(keys[3]), AnonymousID: "device"}); err != nil {
 		t.Fatal(err)
 	}
-	for one := (MemberAnswer{}); one.SignedInAs != keys[3]; {
+	testutil.Eventually(t, func() error {
+		var one MemberAnswer
 		if get(t, n, "/v1/audiences/buyers/members/device", http.StatusOK, &one); one.Member {
 			t.Fatalf("device: %+v", one)
 		}
-	}
+		if one.SignedInAs != keys[3] {
+			return fmt.Errorf("got %+v, want the device signed in as %s", one, keys[3])
+		}
+		return nil
+	})
 	watcher.Stop()
 	client.Close()
 	slices.Sort(keys)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestReadyWithPartitions: a node that has just joined is not ready until it has its partitions, in a new
@@ -23,8 +24,12 @@ func TestReadyWithPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		look := time.NewTicker(time.Millisecond)
-		for n.Ready() != nil && n.Err() == nil {
-			<-look.C
+		deadline := time.Now().Add(testutil.Timeout)
+		for n.Ready() != nil && n.Err() == nil { // without backoff, to see the first moment of readiness
+			if now := <-look.C; now.After(deadline) {
+				t.Errorf("%s: not ready: %v", start, n.Ready())
+				break
+			}
 		}
 		look.Stop()
 		if s := n.Status(); len(s.Partitions) != partitions || !s.Ready {

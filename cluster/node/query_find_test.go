@@ -118,13 +118,14 @@ func TestFindExisting(t *testing.T) {
 		t.Errorf("without an index: %v", err)
 	}
 	f.send("events.bob", `{"type": "identify", "userId": "bob", "traits": {"email": "bob@example.com"}}`)
-	for stepped := false; !stepped; {
+	testutil.Eventually(t, func() error {
 		bob, err := Inspect(t.Context(), f.nc, "bob")
-		if err != nil {
-			t.Fatal(err)
+		testutil.Must(t, err)
+		if bob.Traits["email"] != "bob@example.com" {
+			return fmt.Errorf("got the traits %v, want bob's email", bob.Traits)
 		}
-		stepped = bob.Traits["email"] == "bob@example.com"
-	}
+		return nil
+	})
 	f.index("email", "contact.phone")
 	check := func() {
 		t.Helper()

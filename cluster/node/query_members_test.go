@@ -2,6 +2,8 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -44,11 +46,14 @@ func TestShadows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for all := new(AllCounts); all.Audiences["carts"].Members < 3 || all.Audiences["carts-next"].Members < 3; {
-		if all, err = n.Counts(t.Context()); err != nil {
-			t.Fatal(err)
+	testutil.Eventually(t, func() error {
+		all, err := n.Counts(t.Context())
+		testutil.Must(t, err)
+		if all.Audiences["carts"].Members < 3 || all.Audiences["carts-next"].Members < 3 {
+			return fmt.Errorf("got %+v, want 3 members each", all.Audiences)
 		}
-	}
+		return nil
+	})
 	wantCompared(t, n)
 	if err := n.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -109,11 +114,15 @@ func TestMembersProblemsAreReportedOnce(t *testing.T) {
 	first := startForTest(t, nil)
 	second := startForTest(t, func(c *Config) { c.NATS = &bus.Config{URL: first.URL()} })
 	nc := connect(t, first)
-	for len(second.Status().Partitions) == 0 { // until there are two owners
+	testutil.Eventually(t, func() error {
 		if _, err := Counts(t.Context(), nc); err != nil {
 			t.Fatal(err)
 		}
-	}
+		if len(second.Status().Partitions) == 0 {
+			return errors.New("the second node owns no partition")
+		}
+		return nil
+	})
 	response, err := Ask[struct{ Warnings []api.Warning }](t.Context(), nc, subject.RequestMembers, json.RawMessage(`{"key": "u"}`), testutil.Timeout)
 	if err != nil || len(response.Warnings) != 1 || response.Warnings[0].Code != api.CodeIgnoredField {
 		t.Errorf("a key without an audience: got %+v, %v", response, err)

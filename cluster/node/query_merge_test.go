@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -8,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestMergeMessages merges an anonymous id that has events. That takes three messages: the call, the link to
@@ -34,8 +37,10 @@ func TestMergeMessages(t *testing.T) {
 	}
 	await := func(key usher.UserKey) usher.Transition {
 		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+		defer cancel()
 		for {
-			got, err := watcher.Next(t.Context())
+			got, err := watcher.Next(ctx)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,10 +69,14 @@ func TestMergeMessages(t *testing.T) {
 	if after[subject.KindEvents] != 1 || after[subject.KindTransfers] != 2 || total(after) != 3 {
 		t.Errorf("got the messages %v, want the call and two transfers", after)
 	}
-	m := usher.Membership{Member: true}
-	for err == nil && m.Member { // the owner gets the exit's acknowledgement a little later
+	var m usher.Membership
+	testutil.Eventually(t, func() error { // the owner gets the exit's acknowledgement a little later
 		m, err = client.Membership(t.Context(), "cart", "browser")
-	}
+		if err == nil && m.Member {
+			return errors.New("browser is still a member")
+		}
+		return nil
+	})
 	if err != nil || m.SignedInAs != "ann" {
 		t.Errorf("got %+v, %v, want that browser signed in as ann", m, err)
 	}
@@ -147,8 +156,10 @@ when: {all: [{trait: plan, eq: free}, {event: Ordered, within: lifetime}, {event
 			}
 		}
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	defer cancel()
 	for len(missing) > 0 {
-		got, err := watcher.Next(t.Context())
+		got, err := watcher.Next(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -31,13 +32,17 @@ func TestPreviewBesideFrozen(t *testing.T) {
 	if _, err := connect(t, n).QueueSubscribe(subject.RequestPreview, subject.Queue, func(*nats.Msg) { silent.Add(1) }); err != nil {
 		t.Fatal(err)
 	}
-	for silent.Load() == 0 {
+	testutil.Eventually(t, func() error {
 		var all *recorded.Forecast
 		err := Preview(t.Context(), nc, Draft{Definitions: carts}, func(f *recorded.Forecast) { all = f })
 		if err != nil || all.Done != all.Of || all.Moves("carts") != (recorded.Moves{Enter: 9}) {
 			t.Fatalf("got %+v, %v; want that 9 enter", all, err)
 		}
-	}
+		if silent.Load() == 0 {
+			return errors.New("no request has reached the silent subscriber")
+		}
+		return nil
+	})
 	if err := Preview(t.Context(), nc, Draft{Definitions: "audience: carts\nwhen: {evnt: x}"}, func(*recorded.Forecast) {}); err == nil {
 		t.Error("definitions that are wrong can be counted")
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -19,17 +20,13 @@ func TestAnswers(t *testing.T) {
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	client, err := usher.FromConn(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer client.Close()
 	if _, err := AwaitRevision(t.Context(), nc, 1); err != nil {
 		t.Fatal(err)
 	}
 	entering, err := client.Watch(t.Context(), "buyers", usher.WithMembers())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := client.Publish(t.Context(), usher.Event{Event: "Order Completed", UserID: "u.1"}); err != nil {
 		t.Fatal(err)
 	}
@@ -50,11 +47,13 @@ func TestAnswers(t *testing.T) {
 		t.Errorf("usher.session: %s", m.Data)
 	}
 	var members MembersPage
-	for members.Count == 0 { // the owner gets the acknowledgement a little later
-		if err := json.Unmarshal(request("usher.members", `{"audience":"buyers"}`).Data, &members); err != nil {
-			t.Fatal(err)
+	testutil.Eventually(t, func() error { // the owner gets the acknowledgement a little later
+		testutil.Must(t, json.Unmarshal(request("usher.members", `{"audience":"buyers"}`).Data, &members))
+		if members.Count == 0 {
+			return errors.New("got no member, want 1")
 		}
-	}
+		return nil
+	})
 	if members.Count != 1 || members.Members[0].Key != "u.1" {
 		t.Errorf("usher.members: %+v, %v", members, err)
 	}

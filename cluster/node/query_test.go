@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -220,9 +221,7 @@ func TestTrailSurvives(t *testing.T) {
 	if err == nil {
 		err = n.AwaitReady(t.Context())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	publish := func(who string, times int) {
 		t.Helper()
 		for range times {
@@ -254,15 +253,17 @@ func TestTrailSurvives(t *testing.T) {
 	}
 	publish("ann", 1)
 	var known *actors.Inspection
-	for known == nil || len(known.Recent) < 4 { // it is read a moment after it is stored
+	testutil.Eventually(t, func() error { // it is read a moment after it is stored
 		if known, err = Inspect(t.Context(), connect(t, n), "ann"); err != nil {
 			t.Fatal(err)
 		}
-	}
+		if len(known.Recent) < 4 {
+			return fmt.Errorf("got %d recent messages, want 4", len(known.Recent))
+		}
+		return nil
+	})
 	own, err := n.services.logs.NewOwn("ann", 0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := n.services.logs.Follow(t.Context(), own, journal.Trail{Since: known.RecentSince, At: known.Recent, Read: known.Read}); err != nil {
 		t.Fatal(err)
 	}

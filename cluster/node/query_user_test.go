@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -60,15 +60,16 @@ func TestPast(t *testing.T) {
 	read := uint64(0)
 	do := func(err error) {
 		t.Helper()
-		for before := read; err == nil && read == before; { // it is stored, and read a moment later
-			var known *actors.Inspection
-			if known, err = Inspect(t.Context(), nc, "ann"); err == nil {
-				read = known.Seq
+		testutil.Must(t, err)
+		testutil.Eventually(t, func() error { // it is stored, and read a moment later
+			known, err := Inspect(t.Context(), nc, "ann")
+			testutil.Must(t, err)
+			if known.Seq == read {
+				return fmt.Errorf("got the sequence %d, want a later one", read)
 			}
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+			read = known.Seq
+			return nil
+		})
 		tell()
 	}
 	tell()
@@ -113,13 +114,14 @@ func testDraft(t *testing.T, nc *nats.Conn, at int64) {
 // awaitTimed waits until the owner has counted one timed exit, which lags the transition.
 func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 	t.Helper()
-	for left := (actors.AudienceCounts{}); left.Timed != 1 || left.Exited != 1; {
+	testutil.Eventually(t, func() error {
 		counts, err := Counts(t.Context(), nc)
-		if err != nil {
-			t.Fatal(err)
+		testutil.Must(t, err)
+		if got := counts.Audiences[audience]; got.Timed != 1 || got.Exited != 1 {
+			return fmt.Errorf("got %+v, want one timed exit", got)
 		}
-		left = counts.Audiences[audience]
-	}
+		return nil
+	})
 }
 
 // awaitObserved explains the present until the condition has observed a value, because an event is evaluated

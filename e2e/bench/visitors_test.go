@@ -72,6 +72,8 @@ func BenchmarkVisitors(b *testing.B) {
 	publishAll(b, nc, events)
 	poll := time.NewTicker(100 * time.Millisecond)
 	defer poll.Stop()
+	var last uint64
+	progressed := time.Now()
 	// The nodes' counter leaves out a transition that was stored after its publish timed out.
 	for want := uint64(3 * b.N); ; <-poll.C {
 		info, err := transitions.Info(b.Context())
@@ -80,8 +82,11 @@ func BenchmarkVisitors(b *testing.B) {
 		if got >= want {
 			break
 		}
-		if !node.Running() {
-			b.Fatalf("the node ended after %d of %d transitions\n%s", got, want, node.Err)
+		if got != last {
+			last, progressed = got, time.Now()
+		}
+		if !node.Running() || time.Since(progressed) > awaitMax {
+			b.Fatalf("the node ended or stalled after %d of %d transitions\n%s", got, want, node.Err)
 		}
 	}
 	b.StopTimer()

@@ -62,7 +62,12 @@ func newSite(t *testing.T, c *servers.Cluster, partitions int, cfg bus.Config) *
 // remove deletes every stream, so that the next test finds a fresh cluster. A stream can outlast one attempt
 // while the servers recover.
 func (s *site) remove() {
+	deadline := time.Now().Add(testutil.Timeout)
 	for names := s.streams(); len(names) > 0; names = s.streams() {
+		if time.Now().After(deadline) {
+			s.t.Errorf("the streams %q remain after their deletion", names)
+			return
+		}
 		if s.deleteStreams(names); s.t.Failed() {
 			return
 		}

@@ -96,16 +96,20 @@ func (s *site) newConsumers(stream string, old []string) int {
 // follower returns a server other than the first that leads neither the stream nor the cluster.
 func follower(t *testing.T, c *servers.Cluster, stream string) int {
 	t.Helper()
-	for {
+	var found int
+	testutil.Eventually(t, func() error {
 		leader, meta := c.StreamLeader(t, stream), c.MetaLeader(t)
 		for i := 1; i < c.Len(); i++ {
 			if leader >= 0 && meta >= 0 && i != leader && i != meta {
-				return i
+				found = i
+				return nil
 			}
 		}
 		c.StepDown(t, stream)
 		c.AwaitReady(t)
-	}
+		return fmt.Errorf("no follower: server %d leads the stream, and %d the cluster", leader, meta)
+	})
+	return found
 }
 
 // TestMembersPastLaggingReplica checks that Members includes every acknowledged entry while one replica is

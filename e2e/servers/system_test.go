@@ -2,6 +2,7 @@ package servers_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ func TestSystemAccountTells(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The other servers hear of the subscription over their routes, later.
-	for ended := false; !ended; {
+	testutil.Eventually(t, func() error {
 		other, err := nats.Connect(c.Server(1).URL(), append(c.Options(t, "usher"), nats.Name("the one that ends"))...)
 		if err != nil {
 			t.Fatal(err)
@@ -38,7 +39,7 @@ func TestSystemAccountTells(t *testing.T) {
 		other.Close()
 		m, err := ends.NextMsg(time.Second)
 		if err != nil {
-			continue
+			return err
 		}
 		var event struct {
 			Client struct {
@@ -47,11 +48,14 @@ func TestSystemAccountTells(t *testing.T) {
 			} `json:"client"`
 		}
 		err = json.Unmarshal(m.Data, &event)
-		ended = event.Client.Name == "the one that ends" // others end as well
 		if err != nil || event.Client.Account != "USHER" {
 			t.Errorf("told of %s (%v)", m.Data, err)
 		}
-	}
+		if event.Client.Name != "the one that ends" { // others end as well
+			return fmt.Errorf("got only the end of %q", event.Client.Name)
+		}
+		return nil
+	})
 
 	operator := c.Connect(t, "operator")
 	inbox := operator.NewInbox()

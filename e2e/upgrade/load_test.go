@@ -110,11 +110,13 @@ func (c *cluster) produce() (await func(n int64), stop func() int64) {
 		}
 	})
 	await = func(n int64) {
-		look := time.NewTicker(10 * time.Millisecond)
-		defer look.Stop()
-		for until := sent.Load() + n; sent.Load() < until && !c.t.Failed(); {
-			<-look.C
-		}
+		want := sent.Load() + n
+		testutil.Eventually(c.t, func() error {
+			if got := sent.Load(); got < want && !c.t.Failed() {
+				return fmt.Errorf("got %d events sent, want %d", got, want)
+			}
+			return nil
+		})
 	}
 	return await, sync.OnceValue(func() int64 {
 		cancel()

@@ -2,6 +2,7 @@ package funnel_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/report/funnel"
-	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -49,8 +50,12 @@ func TestNATSRoles(t *testing.T) {
 	check(operator.NATS().Publish(subject.Events("ann"), []byte(`{"userId":"ann","event":"Checkout Started"}`)))
 	_, err = heldOut.NextMsg(time.Minute)
 	check(err)
-	for r := new(measure.Report); r.HeldOut.Enrolled == 0; {
-		r, err = funnel.Lift(t.Context(), operator, "checkout", nil)
+	testutil.Eventually(t, func() error {
+		r, err := funnel.Lift(t.Context(), operator, "checkout", nil)
 		check(err)
-	}
+		if r.HeldOut.Enrolled == 0 {
+			return errors.New("got nobody held out, want ann")
+		}
+		return nil
+	})
 }

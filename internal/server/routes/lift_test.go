@@ -94,12 +94,17 @@ func (c *campaign) call(method, path, body string) *httptest.ResponseRecorder {
 // awaitEnrolled polls the report until it has saved state with these group sizes.
 func (c *campaign) awaitEnrolled(treated, heldOut int) (r measure.Report) {
 	c.t.Helper()
-	for since := time.Now(); r.AsOf.Before(since); {
+	since := time.Now()
+	testutil.Eventually(c.t, func() error {
 		w := c.call(http.MethodGet, "/v1/audiences/offer/lift", "")
 		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil || w.Code != http.StatusOK {
 			c.t.Fatalf("%d %s", w.Code, w.Body)
 		}
-	}
+		if r.AsOf.Before(since) {
+			return fmt.Errorf("got a report as of %v, want %v or later", r.AsOf, since)
+		}
+		return nil
+	})
 	if r.Treated.Enrolled != treated || r.HeldOut.Enrolled != heldOut || r.Verdict != measure.TooEarly {
 		c.t.Fatalf("got %+v, want %d treated and %d held out", r, treated, heldOut)
 	}

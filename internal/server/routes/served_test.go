@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/bulk/export"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -38,11 +39,12 @@ func startWithBuyer(t *testing.T) (*ushertest.Installation, *api.API) {
 		}
 	}
 	in.Await(usher.Entered, "buyers", "ann")
-	for in.Node.Status().Total.Unacknowledged > 0 { // look-ups trail transitions
-		if _, err := in.Node.Counts(t.Context()); err != nil {
-			t.Fatal(err)
+	testutil.Eventually(t, func() error { // look-ups trail transitions
+		if got := in.Node.Status().Total.Unacknowledged; got > 0 {
+			return fmt.Errorf("got %d unacknowledged transitions, want 0", got)
 		}
-	}
+		return nil
+	})
 	return in, New(Config{Node: in.Node})
 }
 

@@ -130,12 +130,14 @@ func TestLockedTableEndsTheRun(t *testing.T) {
 	if err := s.catalog.Run(t.Context(), s.Node.Conn(), job, new(syncs.Run)); !errors.Is(err, source.ErrIdle) {
 		t.Fatalf("got %v, want %v", err, source.ErrIdle)
 	}
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick { // abandoned queries would use up the database's connections
+	testutil.Eventually(t, func() error { // abandoned queries would use up the database's connections
 		waiting, err := locker.Exec(t.Context(), "SELECT 1 FROM pg_locks WHERE NOT granted AND relation = 'customers'::regclass").ReadAll()
-		if testutil.Must(t, err); len(waiting[0].Rows) == 0 {
-			return
+		testutil.Must(t, err)
+		if got := len(waiting[0].Rows); got > 0 {
+			return fmt.Errorf("got %d waiting queries, want 0", got)
 		}
-	}
+		return nil
+	})
 }
 
 // BenchmarkIncrementalPostgres changes 1,000 rows, and measures from the request for a run

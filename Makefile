@@ -345,7 +345,7 @@ test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 .PHONY: databases
 databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guide to accounts
 	$(TEST) ./internal/source ./internal/source/drivers/snowflake -- -tags databases
-	$(TEST) ./internal/source/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
+	$(TEST) ./internal/source/traitsync -- -tags databases -run 'Postgres|LockedTable|StoredConnection' -bench Postgres -benchtime 1x
 	$(TEST) ./e2e/accounts -- -tags databases
 
 .PHONY: languages

@@ -1,9 +1,8 @@
 package main
 
 import (
-	"strings"
-
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"

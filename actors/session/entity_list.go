@@ -23,15 +23,20 @@ func (st *step) expiryOf(entity membership.UserKey, transient bool) int64 {
 
 // listWritten lists an owned entity that an event can claim, or renews its entry, and returns the writers under which
 // the key lists it. The first write decides to which user of a shared device the entity belongs.
+//
+// An expired entry stays listed, but only an event that can claim starts it again. Otherwise Bob's look at Ann's old
+// order would count as the first write, and his erasure would take the order instead of its next creator's.
 func (st *step) listWritten(c *rules.Copy, e *rules.Event, eventTime int64) (writers []uint64) {
 	entry := rules.OwnedKey{Key: c.Key, Writer: hashID(string(st.s.key)), At: eventTime, Untrusted: e.Public && !e.Verified}
 	entry.Until = st.expiryOf(c.Key, e.Public && e.UserID == "")
 	owned := st.s.owning().owned
 	i := indexOwned(owned, entry)
-	if i >= 0 && owned[i].Until > st.in.At {
+	current := i >= 0 && owned[i].Until > st.in.At
+	if current {
 		entry.At, entry.Forwarded = owned[i].At, owned[i].Forwarded
 	}
-	if i >= 0 || rules.Creates(c.Entity, e) {
+	renewsExpired := i >= 0 && !st.s.set.Level().RelistsOnlyByClaim()
+	if current || renewsExpired || rules.Creates(c.Entity, e) {
 		st.list(entry)
 	}
 	for _, o := range st.s.owning().owned {

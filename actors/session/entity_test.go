@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -346,6 +347,37 @@ func TestOnlyTheCreatorOwnsAnOrder(t *testing.T) {
 	r.wantErased("clerk")
 	r.wantErased("eve")
 	r.wantErased("ann", "order:1")
+}
+
+// TestOnlyAClaimRelistsAnExpiredOrder has Ann order at a kiosk. Over a year later Bob looks at that order there, and
+// then Cy's order gets the same id.
+func TestOnlyAClaimRelistsAnExpiredOrder(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		level        level.Level
+		owner, other membership.UserKey
+	}{{22, "bob", "cy"}, {23, "cy", "bob"}} {
+		r := newDeclaredRun(t)
+		rs, err := rules.CompileAt(rules.EvaluationVersion, tt.level, 1, r.rs.Declarations())
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.rs = rs
+		atKiosk := func(user, event string) {
+			r.send(`"anonymousId":"kiosk"`, event)
+			r.send(`"type":"identify","anonymousId":"kiosk","userId":"` + user + `"`)
+		}
+		atKiosk("ann", ofOrder("Placed", 1))
+		r.pass(200)
+		atKiosk("ann", `"event":"Return"`)
+		r.pass(200)
+		atKiosk("bob", ofOrder("Seen", 1))
+		r.wantErased("ann", "order:1")
+		r.wantErased("kiosk", "order:1")
+		atKiosk("cy", ofOrder("Placed", 1))
+		r.wantErased(tt.owner, "order:1")
+		r.wantErased(tt.other)
+	}
 }
 
 func TestFirstIngestedClaimWinsInAnyOrder(t *testing.T) {

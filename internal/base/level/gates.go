@@ -29,6 +29,10 @@ func (l Level) IgnoresLoneTimezone() bool { return l >= 23 }
 // calls, and whether a new key gets such options by default.
 func (l Level) HasIntakeOptions() bool { return l >= 23 }
 
+// RelistsOnlyByClaim reports whether a user's expired record of an owned entity is renewed only by an event that
+// can claim the entity.
+func (l Level) RelistsOnlyByClaim() bool { return l >= 23 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -45,5 +49,6 @@ func (l Level) Pending() []string {
 	add(l.HasTiming(), "An audience can have schedule and enter_during, and a channel send_during.")
 	add(l.IgnoresLoneTimezone(), "A changed condition treats a user whose only trait is timezone as one without traits.")
 	add(l.HasIntakeOptions(), "New write keys learn time zones and devices, mark background calls and drop Usher's own calls. Existing keys do not change.")
+	add(l.RelistsOnlyByClaim(), "On a shared device, an event outside created_by no longer gives an old entity to the next user who signs in.")
 	return changes
 }

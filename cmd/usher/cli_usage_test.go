@@ -75,26 +75,26 @@ func TestNonsense(t *testing.T) {
 		{"servee", exitUsage, "did you mean serve?"},
 		{"doctor --nats a,,b", exitUsage, "--nats: expected a server URL"},
 		{"demo --for 0s", exitUsage, "--for 0s"},
-		{"watch a b", exitUsage, "at most 1 arg"},
+		{"watch a b", exitUsage, "but expected: usher watch "},
 		{"watch --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
-		{"publish u", exitUsage, "accepts 2 arg"},
+		{"publish u", exitUsage, "but expected: usher publish "},
 		{"publish u nonsense", exitUsage, "not a JSON object"},
 		{"publish u null", exitUsage, "not a JSON object"},
 		{"publish u {}{}", exitUsage, "more than one JSON object"},
 		{"publish u {} --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
-		{"replay", exitUsage, "accepts 1 arg"},
+		{"replay", exitUsage, "but expected: usher replay "},
 		{"replay no-such-file", exitFailed, "no-such-file"},
 		{"replay x --speed fast", exitUsage, "expected a positive factor"},
 		{"replay x --speed -1", exitUsage, "expected a positive factor"},
 		{"replay x --speed NaN", exitUsage, "expected a positive factor"},
 		{"replay " + write(t, "events.jsonl", "{\n") + " --nats nats://127.0.0.1:1", exitFailed, "cannot connect"},
-		{"apply", exitUsage, "requires at least 1 arg"},
+		{"apply", exitUsage, "but expected: usher apply "},
 		{"apply no-such-file", exitUsage, "no-such-file"},
 		{"validate no-such-file", exitUsage, "no-such-file"},
 		{"get --output xml", exitUsage, "expected yaml or json"},
 		{"get --nats nats://127.0.0.1:1", exitFailed, "usher serve"},
-		{"delete", exitUsage, "requires at least 1 arg"},
-		{"inspect", exitUsage, "accepts 1 arg"},
+		{"delete", exitUsage, "but expected: usher delete "},
+		{"inspect", exitUsage, "but expected: usher inspect "},
 		{"inspect " + strings.Repeat("x", 257), exitUsage, "longer than 256 bytes"},
 		{"inspect u --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
 		{"forget u --nats nats://127.0.0.1:1", exitFailed, "check that the server is running"},
@@ -198,9 +198,4 @@ func TestTooManyAudiences(t *testing.T) {
 	if err := audience.CheckCount(audience.AudiencesMax + 1); err == nil || !strings.Contains(err.Error(), "the limit is 100000") || exitCode(err) != exitUsage {
 		t.Errorf("one more: %v, exit code %d", err, exitCode(err))
 	}
-}
-
-func TestWrongNumberOfArgumentsNamesTheExpectedOnes(t *testing.T) {
-	t.Parallel()
-	wantParts(t, runIn(t, nil, "validate"), "exit 2", "got 0 arguments, but expected: usher validate FILE|DIR...")
 }

@@ -44,7 +44,7 @@ when: {sequence: [{event: Order Fulfilled}, {absent: Order Refunded, for: 14d}],
 		step{add("fulfilled", "Order Fulfilled"), exitOK, ``},
 		step{
 			append(words("import "+refunds+" --key c --time t --entity order --event"), "Order Refunded"), exitOK,
-			`(?s)known keys of entity order: 0 of 1 .*fulfilled: [^\n]*\n(note: [^\n]*\n)* +` + generic,
+			`(?s)known keys of entity order: 0 of 1 .*fulfilled: [^\n]*\n([^\n]*: has seen [^\n]*\n)* +` + generic,
 		},
 		step{words("explain fulfilled order:A"), exitOK, generic},
 		step{add("refunded", "Order Refunded"), exitOK, "repeat `usher import \\S*refunds.csv"},

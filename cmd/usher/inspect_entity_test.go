@@ -59,7 +59,7 @@ func TestAccountsAtTheEdges(t *testing.T) {
 	old := write(t, "old.jsonl", strings.Join([]string{live, task("bob", 48*time.Hour), task("gone", 48*time.Hour)}, "\n"))
 	i.steps(t,
 		step{words("import --entity account " + old), exitOK, `imported 1 event into 1 condition .* 1 live, 0 duplicate, 1 unused`},
-		step{words("import --entity account " + old), exitOK, `(?s)imported 0 events.*once: [^\n]*\n(note: [^\n]*\n)* +load the earlier events with .usher import.\n`},
+		step{words("import --entity account " + old), exitOK, `(?s)imported 0 events.*once: [^\n]*\n([^\n]*: has seen [^\n]*\n)* +load the earlier events with .usher import.\n`},
 		step{words("import --entity account --for once " + old), exitFailed, `once has scope user`},
 		step{words("inspect account:acme --json"), exitOK, `"observed":2,"needs":"[^"]*3"`},
 		step{words("members once"), exitOK, `^key,since\nann,[^\n]*\n$`},

@@ -79,7 +79,7 @@ func TestNonsenseForSync(t *testing.T) {
 	t.Parallel()
 	people := write(t, "people.csv", "id,plan\nu1,pro\n")
 	wantNamed(t, []nonsense{
-		{"sync", exitUsage, "accepts 1 arg"},
+		{"sync", exitUsage, "but expected: usher sync "},
 		{"sync customers.doc --key id", exitUsage, "expected a database URL"},
 		{"sync oracle://h/d --key id", exitUsage, "oracle://: expected a database URL"},
 		{"sync postgres://h/d --key id", exitUsage, "a table or a query"},

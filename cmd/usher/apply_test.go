@@ -66,9 +66,10 @@ func TestDefinitions(t *testing.T) {
 		t.Errorf("apply --prune:\n%s", out)
 	}
 	member := regexp.MustCompile(`viewers +2 +active +1 `)
-	for out := ""; !member.MatchString(out); { // a count lags a moment behind the subscribers
-		out, _ = mustRun(t, append(nats, "get")...)
-	}
+	until(t, "get counts the member", func() bool { // a count lags a moment behind the subscribers
+		out, _ := mustRun(t, append(nats, "get")...)
+		return member.MatchString(out)
+	})
 	code, out, said := usherRun(t, append(nats, "delete", "viewers")...)
 	if code != exitUsage || out != "" || !strings.Contains(said, "viewers: 1 member; 0 enter, 1 leave") || !strings.Contains(said, "--yes") {
 		t.Errorf("delete that nobody agrees to: exit code %d\n%s%s", code, out, said)
@@ -97,15 +98,13 @@ func TestGetQuiet(t *testing.T) {
 	}
 	interrupt(t, i.call)
 	i = serveOn(t, i.data)
-	for { // the node counts a moment after its start
+	until(t, "get names the quiet audience", func() bool { // the node counts a moment after its start
 		_, said := mustRun(t, "get", "--nats", i.url)
 		if strings.Contains(said, "viewers") {
 			t.Fatalf("get names a paused audience:\n%s", said)
 		}
-		if strings.Contains(said, "no user has entered buyers since ") {
-			return
-		}
-	}
+		return strings.Contains(said, "no user has entered buyers since ")
+	})
 }
 
 // answering is an input that runs a function, and then answers y, whenever it is read.

@@ -48,9 +48,10 @@ func TestForgetLinked(t *testing.T) {
 	url := serveOn(t, t.TempDir()).url
 	mustRun(t, "publish", "anon_9", `{"event": "Secret Viewed", "anonymousId": "anon_9"}`, "--nats", url)
 	mustRun(t, "publish", "u_9", `{"type": "identify", "anonymousId": "anon_9"}`, "--nats", url)
-	for known := ""; !strings.Contains(known, "anon_9"); { // the merged history arrives through another log
-		known, _ = mustRun(t, "inspect", "u_9", "--nats", url)
-	}
+	until(t, "anon_9 is merged", func() bool { // the merged history arrives through another log
+		known, _ := mustRun(t, "inspect", "u_9", "--nats", url)
+		return strings.Contains(known, "anon_9")
+	})
 	for _, step := range [][2]string{
 		{"u_9", "the merged ids anon_9 keep their events"},
 		{"u_9 --linked", "memberships of anon_9"},
@@ -76,9 +77,10 @@ func TestForgetLeavesNoCopy(t *testing.T) {
 		i := serveOn(t, data)
 		for key, email := range map[string]string{"u_1": address, "u_2": other} {
 			mustRun(t, "publish", key, `{"type": "identify", "traits": {"email": "`+email+`"}}`, "--nats", i.url)
-			for known := ""; !strings.Contains(known, email); {
-				known, _ = mustRun(t, "inspect", key, "--nats", i.url)
-			}
+			until(t, "the user has the address", func() bool {
+				known, _ := mustRun(t, "inspect", key, "--nats", i.url)
+				return strings.Contains(known, email)
+			})
 		}
 		i.cancel(&interruption{syscall.SIGTERM})
 		if code := i.end(t); code != exitOK {

@@ -39,9 +39,10 @@ func TestFullLogIsNamed(t *testing.T) {
 	}
 	watched.await(t, "entered cart +"+in("bob", 1)+" +merge ")
 	i.err.await(t, "the log of partition 0 rejects transfers")
-	for said := ""; !strings.Contains(said, "the log of partition 0 rejects writes: identity merges") || !strings.Contains(said, "ALARM transfers_stuck"); {
-		said, _ = mustRun(t, "status", "--nats", i.url)
-	}
+	until(t, "status reports the stuck transfers", func() bool {
+		said, _ := mustRun(t, "status", "--nats", i.url)
+		return strings.Contains(said, "the log of partition 0 rejects writes: identity merges") && strings.Contains(said, "ALARM transfers_stuck")
+	})
 	full(-1)
 	watched.await(t, "entered cart +"+in("ann", 1)+" +merge ")
 }

@@ -3,6 +3,7 @@ package webhook_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,11 +12,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cmd/usher/webhook"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -88,15 +91,16 @@ func track(t *testing.T, i *ushertest.Installation, event, user string) {
 // began waits until a hook that is new would miss nothing any more.
 func began(t *testing.T, i *ushertest.Installation, r *receiver) {
 	t.Helper()
-	for {
+	testutil.Eventually(t, func() error {
 		track(t, i, "Product Added", "somebody else")
 		track(t, i, "Order Completed", "somebody else")
 		select {
 		case <-r.calls:
-			return
+			return nil
 		default:
+			return errors.New("the receiver got no call")
 		}
-	}
+	})
 }
 
 // TestSigned: each transition comes signed, in order, and again with the same id
@@ -115,8 +119,14 @@ func TestSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got, ids []string
+	timeout := time.After(testutil.Timeout)
 	for len(got) < 2 {
-		c := <-r.calls
+		var c call
+		select {
+		case c = <-r.calls:
+		case <-timeout:
+			t.Fatalf("got the transitions %v, want two", got)
+		}
 		var transition usher.Transition
 		if err := verifier.Verify(c.body, c.header); err != nil {
 			t.Fatalf("%v: %s", err, c.body)
@@ -185,12 +195,14 @@ func TestParked(t *testing.T) {
 	mu.Lock()
 	status = http.StatusOK
 	mu.Unlock()
-	for done := 0; done == 0; {
-		var err error
-		if done, err = h.Again(t.Context(), i.Client); err != nil {
-			t.Fatal(err)
+	testutil.Eventually(t, func() error {
+		done, err := h.Again(t.Context(), i.Client)
+		testutil.Must(t, err)
+		if done == 0 {
+			return errors.New("no dead letter was sent again")
 		}
-	}
+		return nil
+	})
 }
 
 // TestPrivateAddresses: a webhook cannot make Usher call a private address.
@@ -201,12 +213,19 @@ func TestPrivateAddresses(t *testing.T) {
 	r := receive(t, always(http.StatusOK))
 	to := strings.Replace(r.URL, "127.0.0.1", "localhost", 1)
 	h := run(t, i, webhook.Config{Name: "inside", URL: to, Secret: secret})
-	for n, err := 0, error(nil); err == nil; n++ {
-		track(t, i, "Product Added", strconv.Itoa(n))
-		if _, err = h.Again(t.Context(), i.Client); err != nil && !strings.Contains(err.Error(), webhook.ErrPrivate.Error()) {
+	users := 0
+	testutil.Eventually(t, func() error {
+		users++
+		track(t, i, "Product Added", strconv.Itoa(users))
+		_, err := h.Again(t.Context(), i.Client)
+		if err == nil {
+			return errors.New("no call was refused")
+		}
+		if !strings.Contains(err.Error(), webhook.ErrPrivate.Error()) {
 			t.Fatal(err)
 		}
-	}
+		return nil
+	})
 	select {
 	case c := <-r.calls:
 		t.Errorf("it was called: %s", c.body)

@@ -38,7 +38,7 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) 
 func (r *applyReview) saySkipped(triggers []control.Trigger) {
 	for _, t := range triggers {
 		if m := r.forecast.Moves(t.Audience); m.Enter+m.Return > 0 {
-			r.term.say("warning: the trigger %s will skip the %d who enter %s with this change, even if their message was still ahead",
+			r.term.say("warning: the trigger %s will skip the %d who enter %s with this change, including any who enter only after a wait",
 				t.Destination, m.Enter+m.Return, t.Audience)
 		}
 	}

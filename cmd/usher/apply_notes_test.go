@@ -112,9 +112,10 @@ func TestEachKindOfNoteIsPrintedOnce(t *testing.T) {
 		{Place: at(1), Note: true, Message: "kept for 30d", Remedy: "shorten it"},
 		{Place: at(2), Message: "never true", Remedy: "correct it", Excerpt: "  | two"},
 		{Place: at(3), Note: true, Message: "kept for 60d", Remedy: "shorten it"},
-		{Place: at(4), Message: "never true", Remedy: "correct it", Excerpt: "  | four"},
+		{Place: at(4), Message: "always true", Remedy: "correct it", Excerpt: "  | four"},
 		{Place: at(5), Note: true, Message: "kept for 30d", Remedy: "shorten it"},
 		{Place: at(6), Note: true, Message: "alone", Excerpt: "  | six"},
+		{Place: at(7), Message: "always true", Remedy: "correct it", Excerpt: "  | seven"},
 		{Note: true, Message: "unrelated"},
 	}
 	const want = `note: a.yaml:1:1: kept for 30d (also: a.yaml:5:1)
@@ -123,8 +124,7 @@ func TestEachKindOfNoteIsPrintedOnce(t *testing.T) {
 warning: a.yaml:2:1: never true
   | two
   correct it
-warning: a.yaml:4:1: never true
-  | four
+warning: a.yaml:4:1: always true (also: a.yaml:7:1)
   correct it
 note: a.yaml:6:1: alone
   | six

@@ -20,14 +20,14 @@ type advice struct {
 	full string
 }
 
-// sameKind reports whether two findings are printed as one. A warning with a source line is a mistake to correct in
-// that line, so it always stands alone.
+// sameKind reports whether two findings are printed as one. Different warnings with source lines stand alone,
+// because each is a mistake to correct in its line.
 func (a *advice) sameKind(b *advice) bool {
 	if a.note != b.note || a.remedy != b.remedy {
 		return false
 	}
 	if !a.note && a.full != "" {
-		return false
+		return a.text == b.text
 	}
 	return a.remedy != "" || a.text == b.text
 }

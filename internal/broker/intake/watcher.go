@@ -186,7 +186,11 @@ func (w *Watcher) adopt(current *record) {
 	}
 	left := after.Past.waitEnd().Sub(after.Now)
 	if left > 0 && !after.Past.Ended.Equal(before.Past.Ended) {
-		w.cfg.Logger.Info("events could not be stored or forwarded, so triggers hold the entries that follow a wait",
+		message := "events could not be stored or forwarded, so triggers hold the entries that follow a wait"
+		if after.Past.Ended.Before(after.Resumed) {
+			message = "because of a gap before the latest outage, triggers still hold the entries that follow a wait"
+		}
+		w.cfg.Logger.Info(message,
 			"cause", after.Past.String(), "gap", after.Past.length().Round(time.Second).String(), "for", left.Round(time.Second).String())
 	}
 }

@@ -133,12 +133,16 @@ func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 func (st *step) applyCopy(t *rules.Transfer, entity *audience.Entity) *membership.Rejection {
 	s := st.s
 	transient := t.Event.Public && !t.SignedIn && t.Ingested > 0 && (!s.state.Known() || s.owning().transient)
+	previousOwner := s.owner().Key()
 	if declaresOwner(entity) {
 		if !st.admitDeclared(t, rules.Creates(entity, t.Event)) {
 			return nil
 		}
 	} else if entity.Owned {
 		s.claim(t.Sender, !t.Link.Public)
+	}
+	if s.owner().Key() != previousOwner {
+		st.notifyIfUnaware(t)
 	}
 	st.keepContact(t)
 	s.lastMessageAt = st.in.At

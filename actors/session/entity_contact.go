@@ -51,7 +51,7 @@ func (st *step) applyHandOver(t *rules.Transfer) {
 		s.userID, s.anonymousID = s.cloneID(owner.UserID), ""
 		o.owners = append(o.owners, WriterHash(owner.Key()))
 		o.since, o.transient = owner.At, false
-		st.notifyOwner(owner)
+		st.send(st.ownerNotice(owner))
 	}
 	if leaves(hashID(s.anonymousID)) {
 		s.anonymousID = ""

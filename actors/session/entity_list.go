@@ -24,8 +24,8 @@ func (st *step) expiryOf(entity membership.UserKey, transient bool) int64 {
 // listWritten lists an owned entity that an event can claim, or renews its entry, and returns the writers under which
 // the key lists it. The first write decides to which user of a shared device the entity belongs.
 //
-// An expired entry stays listed, but only an event that can claim starts it again. Otherwise Bob's look at Ann's old
-// order would count as the first write, and his erasure would take the order instead of its next creator's.
+// An expired entry stays listed, but only an event that can claim starts it again. Otherwise a server's report that Bob
+// saw Ann's old order would count as the first write, and the order would be erased with Bob, not its next creator.
 func (st *step) listWritten(c *rules.Copy, e *rules.Event, eventTime int64) (writers []uint64) {
 	entry := rules.OwnedKey{Key: c.Key, Writer: hashID(string(st.s.key)), At: eventTime, Untrusted: e.Public && !e.Verified}
 	entry.Until = st.expiryOf(c.Key, e.Public && e.UserID == "")
@@ -35,7 +35,8 @@ func (st *step) listWritten(c *rules.Copy, e *rules.Event, eventTime int64) (wri
 	if current {
 		entry.At, entry.Forwarded = owned[i].At, owned[i].Forwarded
 	}
-	renewsExpired := i >= 0 && !st.s.set.Level().RelistsOnlyByClaim()
+	// Any page's event of an earlier creator can claim a vacant entity: see admitDeclared.
+	renewsExpired := i >= 0 && (e.Public || !st.s.set.Level().RelistsOnlyByClaim())
 	if current || renewsExpired || rules.Creates(c.Entity, e) {
 		st.list(entry)
 	}

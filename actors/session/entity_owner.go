@@ -73,6 +73,13 @@ func (s *Session) claim(sender rules.Owner, trusted bool) {
 
 func declaresOwner(e *audience.Entity) bool { return e != nil && len(e.CreatedBy) > 0 }
 
+// isEmptyOwnedEntity reports whether the key is an owned entity that has expired, or whose created_by has ignored all
+// its events. A backfill gives no owner, so it must not create such an entity: no erasure would reach it.
+func (s *Session) isEmptyOwnedEntity() bool {
+	entity := s.Entity()
+	return entity != nil && entity.Owned && !s.state.Known()
+}
+
 // admitDeclared applies the claim of a copy to an entity with created_by, and reports whether the copy counts. Here a
 // verified visitor is a page like any other: the token says who sends, but not whose the entity is.
 func (st *step) admitDeclared(t *rules.Transfer, creates bool) bool {
@@ -157,15 +164,27 @@ func (st *step) claimImported(owner *rules.Owner) {
 		s.userID, s.anonymousID = "", ""
 	}
 	if s.claim(claim, true); claim.Key() != "" {
-		st.notifyOwner(claim)
+		st.send(st.ownerNotice(claim))
 	}
 }
 
-// notifyOwner has an owner who has sent no event list the entity.
-func (st *step) notifyOwner(owner rules.Owner) {
+// notifyIfUnaware follows a copy's claim, in case its sender did not expect that. For example, a clerk's Order Paid is
+// in transit while created_by is removed. The clerk has not listed the order, so the clerk's erasure would miss it.
+func (st *step) notifyIfUnaware(t *rules.Transfer) {
+	s := st.s
+	if s.inBackfill || !s.set.Level().NotifiesUnawareOwners() || slices.Contains(t.Counted, WriterHash(t.Sender.Key())) {
+		return
+	}
+	notice := st.ownerNotice(t.Sender)
+	notice.Owned[0].Untrusted = t.Link.Public
+	st.send(notice)
+}
+
+// ownerNotice returns the transfer that has an owner list the entity.
+func (st *step) ownerNotice(owner rules.Owner) *rules.Transfer {
 	entry := rules.OwnedKey{Key: st.s.key, Writer: WriterHash(owner.Key()), Until: st.expiryOf(st.s.key, false)}
 	link := rules.Link{User: membership.UserKey(owner.UserID), At: owner.At}
-	st.send(&rules.Transfer{Kind: rules.OwnedTransfer, To: owner.Key(), Link: link, Owned: []rules.OwnedKey{entry}})
+	return &rules.Transfer{Kind: rules.OwnedTransfer, To: owner.Key(), Link: link, Owned: []rules.OwnedKey{entry}}
 }
 
 // applyErasure marks an entity for erasure if the erased user is or was its owner. An entity that has expired or

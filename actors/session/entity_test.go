@@ -380,6 +380,28 @@ func TestOnlyAClaimRelistsAnExpiredOrder(t *testing.T) {
 	}
 }
 
+func TestErasureReachesAnOrderClaimedDuringAnEdit(t *testing.T) {
+	t.Parallel()
+	widened := strings.Replace(declaredRules(), "created_by: Order Placed", "created_by: [Order Placed, Order Paid]", 1)
+	for _, edited := range []string{entityRules, widened} {
+		inTransit := newDeclaredRun(t).send(`"userId":"clerk"`, ofOrder("Paid", 1)).Transfers[0]
+		r := newEntityRun(t)
+		r.rs = compileYAML(t, 2, edited)
+		r.deliver(inTransit.Payload)
+		r.wantErased("clerk", "order:1")
+	}
+}
+
+func TestBackfillCreatesNoOrderFromAnIgnoredEvent(t *testing.T) {
+	t.Parallel()
+	r := newDeclaredRun(t)
+	r.send(`"userId":"eve"`, fromPage, ofOrder("Seen", 1))
+	r.change("order:1", entityRules+"- {audience: seen, scope: order, when: {event: Order Seen, within: 1d}}")
+	r.want()
+	r.send(`"userId":"ann"`, ofOrder("Seen", 1))
+	r.want("order:1 entered seen ann/")
+}
+
 func TestFirstIngestedClaimWinsInAnyOrder(t *testing.T) {
 	t.Parallel()
 	r := newDeclaredRun(t)

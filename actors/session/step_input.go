@@ -153,6 +153,9 @@ func (s *Session) admitBackfill(rs *rules.RuleSet, b *rules.Backfill) *rules.Bac
 	if s.retiredUnder(rs) || s.hasOtherOwner(rs, b) {
 		return nil
 	}
+	if s.isEmptyOwnedEntity() && rs.Level().KeepsOwnedEntitiesEmpty() {
+		return nil
+	}
 	s.observeRank(b.Rank)
 	return b.Beside(s.links().known)
 }

@@ -172,9 +172,10 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	if i := slices.IndexFunc(w.erasures[c.Owner], func(e partition.Erase) bool { return c.Seq < e.Before.Seq }); i >= 0 {
 		return c.Owner, w.erasures[c.Owner][i].Before
 	}
+	listedAt := max(c.At, w.notified[ownerNotice{c.Owner, c.Entity, c.EventTime}])
 	var first *steppedLink
 	for i, l := range w.linked[c.Owner] {
-		if l.At >= c.EventTime && (first == nil || cmp.Or(cmp.Compare(max(l.stepped, c.At), max(first.stepped, c.At)), cmp.Compare(l.At, first.At)) < 0) {
+		if l.At >= c.EventTime && (first == nil || cmp.Or(cmp.Compare(max(l.stepped, listedAt), max(first.stepped, listedAt)), cmp.Compare(l.At, first.At)) < 0) {
 			first = &w.linked[c.Owner][i]
 		}
 	}
@@ -190,6 +191,12 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 		return "", at
 	}
 	return first.User, w.erasures[first.User][0].Before
+}
+
+// ownerNotice identifies an entity's request that its owner list it.
+type ownerNotice struct {
+	owner, entity membership.UserKey
+	claimedAt     int64 // event time
 }
 
 // steppedLink is a link with the log time at which its key received it.

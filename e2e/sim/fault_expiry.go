@@ -41,9 +41,12 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	if t := in.Transfer; t != nil && t.Kind == rules.LinkTransfer && !out.Skipped {
 		w.linked[key] = append(w.linked[key], steppedLink{t.Link, in.At})
 	}
+	if t := in.Transfer; t != nil && t.Kind == rules.OwnedTransfer && t.From == "" && !out.Skipped {
+		w.notified[ownerNotice{key, t.Owned[0].Key, t.Link.At}] = in.At
+	}
 	for _, t := range out.Transfers {
 		w.wrote[[2]membership.UserKey{key, t.To}] = append(w.wrote[[2]membership.UserKey{key, t.To}], in.At)
-		if address.IsKey(t.To) { // such a transfer does not name its sender
+		if address.IsKey(t.To) || isEntity(key) { // such a transfer does not name its sender
 			w.keyAt[logPlace{p, in.Seq}] = key
 		}
 	}

@@ -80,6 +80,7 @@ type world struct {
 	resets          map[membership.UserKey][]int64           // when a key was found without a state
 	linked          map[membership.UserKey][]steppedLink     // the links that each key received
 	wrote           map[[2]membership.UserKey][]int64        // when one key sent a transfer to another
+	notified        map[ownerNotice]int64                    // when each arrived
 	unscanned       map[membership.UserKey][]uint64          // the log's end at each scan that missed a key to erase
 	ready           map[preparation]uint64                   // the last sequence read when an owner first asked to append the change
 	prepared        map[preparation]uint64                   // the last sequence that each preparation read
@@ -113,7 +114,8 @@ func newWorld(cfg Config) *world {
 		ready: make(map[preparation]uint64), prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),
 		dropped: make(map[logPlace]bool), resets: make(map[membership.UserKey][]int64), unscanned: make(map[membership.UserKey][]uint64),
-		linked: make(map[membership.UserKey][]steppedLink), wrote: make(map[[2]membership.UserKey][]int64),
+		notified: make(map[ownerNotice]int64),
+		linked:   make(map[membership.UserKey][]steppedLink), wrote: make(map[[2]membership.UserKey][]int64),
 		beforeDamage: make(map[membership.UserKey]*partition.Snapshot),
 		trace:        trace{on: cfg.Trace},
 	}

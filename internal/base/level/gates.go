@@ -33,6 +33,12 @@ func (l Level) HasIntakeOptions() bool { return l >= 23 }
 // can claim the entity.
 func (l Level) RelistsOnlyByClaim() bool { return l >= 23 }
 
+// NotifiesUnawareOwners reports whether an entity tells a new owner who has not listed it.
+func (l Level) NotifiesUnawareOwners() bool { return l >= 23 }
+
+// KeepsOwnedEntitiesEmpty reports whether an owned entity without any history takes no backfill.
+func (l Level) KeepsOwnedEntitiesEmpty() bool { return l >= 23 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -49,6 +55,8 @@ func (l Level) Pending() []string {
 	add(l.HasTiming(), "An audience can have schedule and enter_during, and a channel send_during.")
 	add(l.IgnoresLoneTimezone(), "A changed condition treats a user whose only trait is timezone as one without traits.")
 	add(l.HasIntakeOptions(), "New write keys learn time zones and devices, mark background calls and drop Usher's own calls. Existing keys do not change.")
-	add(l.RelistsOnlyByClaim(), "On a shared device, an event outside created_by no longer gives an old entity to the next user who signs in.")
+	add(l.RelistsOnlyByClaim(), "On a shared device, a server's event outside created_by no longer gives an old entity to the next user who signs in.")
+	add(l.NotifiesUnawareOwners(), "An erasure also reaches an entity that its user claimed during an edit of created_by.")
+	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer creates or revives an owned entity, which would have no owner.")
 	return changes
 }

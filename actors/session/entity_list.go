@@ -37,11 +37,12 @@ func (st *step) listWritten(c *rules.Copy, e *rules.Event, eventTime int64) (wri
 	}
 	// Any page's event of an earlier creator can claim a vacant entity: see admitDeclared.
 	renewsExpired := i >= 0 && (e.Public || !st.s.set.Level().RelistsOnlyByClaim())
-	if current || renewsExpired || rules.Creates(c.Entity, e) {
+	lists := current || renewsExpired || rules.Creates(c.Entity, e)
+	if lists {
 		st.list(entry)
 	}
 	for _, o := range st.s.owning().owned {
-		if o.Key == c.Key {
+		if o.Key == c.Key && (lists || o.Writer != entry.Writer) {
 			writers = append(writers, o.Writer)
 		}
 	}

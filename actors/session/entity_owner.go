@@ -176,7 +176,9 @@ func (st *step) notifyIfUnaware(t *rules.Transfer) {
 		return
 	}
 	notice := st.ownerNotice(t.Sender)
-	notice.Owned[0].Untrusted = t.Link.Public
+	entry := &notice.Owned[0]
+	entry.Untrusted = t.Link.Public
+	entry.Until = st.expiryOf(s.key, t.Event.Public && !t.SignedIn)
 	st.send(notice)
 }
 

@@ -182,7 +182,7 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	if first == nil || first.Public || !slices.Contains(w.erasedAtRest, first.User) || slices.Contains(w.listed, c.Owner) {
 		return "", at
 	}
-	if w.resetWithin(c.Owner, min(first.stepped, c.At)+1, max(first.stepped, c.At)) { // it lost the link or the list
+	if w.resetWithin(c.Owner, min(first.stepped, c.At)+1, max(first.stepped, listedAt)) { // it lost the link or the list
 		return "", at
 	}
 	if slices.ContainsFunc(w.wrote[[2]membership.UserKey{c.Owner, c.Entity}], func(at int64) bool {

@@ -37,7 +37,7 @@ func (s *Status) HoldText() string {
 // HoldAdvice says how a hold ends.
 func HoldAdvice(h *intake.Hold) string {
 	if h.Forwarder == "" {
-		return "no action is needed: the hold gives delayed events time to cancel these messages, and ends by itself"
+		return "no action is needed: the hold gives delayed events time to cancel the entries, and ends by itself"
 	}
 	name := h.Forwarder
 	if plain, _ := regexp.MatchString(`^\w[\w/-]*$`, name); !plain { // any producer can announce a name

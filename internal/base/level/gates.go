@@ -56,7 +56,7 @@ func (l Level) Pending() []string {
 	add(l.IgnoresLoneTimezone(), "A changed condition treats a user whose only trait is timezone as one without traits.")
 	add(l.HasIntakeOptions(), "New write keys learn time zones and devices, mark background calls and drop Usher's own calls. Existing keys do not change.")
 	add(l.RelistsOnlyByClaim(), "On a shared device, a server's event outside created_by no longer gives an old entity to the next user who signs in.")
-	add(l.NotifiesUnawareOwners(), "An erasure also reaches an entity that its user claimed during an edit of created_by.")
-	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer creates or revives an owned entity, which would have no owner.")
+	add(l.NotifiesUnawareOwners(), "A user also remembers an entity that they claimed during an edit of created_by, so that it is erased with them.")
+	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer gives events to an owned entity that has expired, or has only ignored events.")
 	return changes
 }

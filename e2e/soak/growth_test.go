@@ -212,9 +212,13 @@ func (s *soak) judgeGrowth(young, old startCost) {
 	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "subjects", "go_memstats_heap_objects"} {
 		atMost(name, s.costs.least(name, steady)+(s.day-steady)*early(name)/2)
 	}
-	// The server's index takes a leaf, its suffix and at most one inner node for each subject.
-	subjects := s.costs.least("subjects", s.day) - s.costs.least("subjects", steady)
-	atMost("objects of the server", s.costs.least("objects of the server", steady)+3*subjects)
+	// The server's index takes a leaf, its suffix and at most one inner node for each subject. Its other objects vary
+	// by thousands from day to day, so their early peak is the limit. A leak of one for each visitor exceeds it.
+	others := 0
+	for day := filled; day <= steady; day++ {
+		others = max(others, s.costs["objects of the server"][day]-3*s.costs["subjects"][day])
+	}
+	atMost("objects of the server", others+3*s.costs.least("subjects", s.day))
 	// Only a gross leak shows in these. In so small an installation, they are mostly caches and unused space,
 	// which are freed in blocks of megabytes.
 	for _, name := range []string{"go_memstats_heap_alloc_bytes", "bytes on disk"} {

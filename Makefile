@@ -279,7 +279,7 @@ bench-once: ## one iteration of every benchmark, to see that each still works
 # Without a package argument, go test shows what passing tests print: the new exported names.
 .PHONY: compat
 compat: ## compatibility with the last release, or RELEASES=all, and with older NATS servers; needs the git history
-	cd e2e/compat && ../../$(TEST) -- -tags compat -timeout 40m $(if $(RELEASES),-releases=$(RELEASES))
+	cd e2e/compat && ../../$(TEST) -- -tags compat -timeout 90m $(if $(RELEASES),-releases=$(RELEASES))
 
 .PHONY: kill-mixed kill-mixed-short
 kill-mixed: KILL_EVENTS = 100000

@@ -81,7 +81,7 @@ func (c *Conn) olderNodes(ctx context.Context) ([]string, error) {
 	}
 	var older []string
 	for stored := range info.State.Subjects {
-		node, _, err := readJSON[nodeRecord](ctx, c, subject.BucketMembers, strings.TrimPrefix(stored, prefix))
+		node, _, err := readJSON[nodeLevel](ctx, c, subject.BucketMembers, strings.TrimPrefix(stored, prefix))
 		if err != nil {
 			return nil, fmt.Errorf("read a node's record: %w", err)
 		}
@@ -93,8 +93,8 @@ func (c *Conn) olderNodes(ctx context.Context) ([]string, error) {
 	return older, nil
 }
 
-// nodeRecord holds the fields of a cluster.Peer that say what the node supports.
-type nodeRecord struct {
+// nodeLevel holds the fields of a cluster.Peer that say what the node supports.
+type nodeLevel struct {
 	Name     string      `json:"name"`
 	MaxLevel level.Level `json:"maxLevel"`
 }

@@ -44,8 +44,15 @@ func newStoredShop(t *testing.T, fields string) *storedShop {
 	return s
 }
 
+// lease records a running job. The sync is not stored, so the node would otherwise purge its state every 30 s.
+func (s *storedShop) lease() {
+	record := fmt.Appendf(nil, `{"state": %q, "lease": {"expires": "2999-01-01T00:00:00Z"}}`, s.job.State)
+	testutil.Must(s.t, s.conn.Records("sync-run").Put(s.t.Context(), "crm", record))
+}
+
 func (s *storedShop) try(rows string, to Publisher, options syncs.RunOptions) (run syncs.Run, err error) {
 	testutil.Must(s.t, os.WriteFile(filepath.Join(s.dir, "people.csv"), []byte(rows), 0o600))
+	s.lease()
 	job := s.job
 	job.Options = options
 	err = s.catalog.runTo(s.t.Context(), s.conn, to, &job, &run)

@@ -186,11 +186,12 @@ func (w *Watcher) adopt(current *record) {
 	}
 	left := after.Past.waitEnd().Sub(after.Now)
 	if left > 0 && !after.Past.Ended.Equal(before.Past.Ended) {
-		message := "events could not be stored or forwarded, so triggers hold the entries that follow a wait"
-		if after.Past.Ended.Before(after.Resumed) {
-			message = "because of a gap before the latest outage, triggers still hold the entries that follow a wait"
-		}
-		w.cfg.Logger.Info(message,
+		log := w.cfg.Logger.With(
 			"cause", after.Past.String(), "gap", after.Past.length().Round(time.Second).String(), "for", left.Round(time.Second).String())
+		if after.Past.Ended.Before(after.Resumed) {
+			log.Info("because of a gap before the latest outage, triggers still hold the entries that follow a wait")
+		} else {
+			log.Info("events could not be stored or forwarded, so triggers hold the entries that follow a wait")
+		}
 	}
 }

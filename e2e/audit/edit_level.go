@@ -165,6 +165,22 @@ func (k *keyAudit) readConstants(before *ruleSet) {
 	}
 }
 
+// doubtConstants follows a merge that has emptied the key. At level 22, its conditions on constants keep their
+// results, but their audiences miss the key's return until something else decides them. That is not modelled.
+func (k *keyAudit) doubtConstants() {
+	if k.level().ReadsConstantAttributes() {
+		return
+	}
+	for _, key := range k.rules.order {
+		walk(k.rules.defs[key].When, func(c audience.Condition) {
+			ref, is := c.(*audience.AttributeRef)
+			if is && k.constantsRead[k.rules.identity[c]] && k.rules.values.isConstant(ref.Path) {
+				k.markUncertain(key)
+			}
+		})
+	}
+}
+
 // isConstant reports whether an attribute is a formula without variables.
 func (vs *values) isConstant(name string) bool {
 	v := vs.attributes[name]

@@ -309,6 +309,7 @@ func (k *keyAudit) restart(user membership.UserKey) {
 	k.beginClockWaits()
 	if len(k.list) == 0 {
 		clear(k.holdings) // no history
+		k.doubtConstants()
 	}
 }
 

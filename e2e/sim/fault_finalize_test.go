@@ -33,6 +33,14 @@ func TestFinalize(t *testing.T) {
 	checkCovered(t, "fault", faults, []string{"finalized"})
 }
 
+// TestEmptiedIDMayMissAConstantAtLevel22 has a member by a constant date hand over all its history, and return.
+func TestEmptiedIDMayMissAConstantAtLevel22(t *testing.T) {
+	t.Parallel()
+	if r := guarded(Config{Seed: 43, SignIns: true, Finalize: true}); r.Red() {
+		t.Errorf("%v\n%s", r.Err, lines(r.Differences))
+	}
+}
+
 // newFinalizedCase returns an empty case whose second revision will raise the level.
 func newFinalizedCase(now int64) *differentialCase {
 	return &differentialCase{

@@ -22,8 +22,8 @@ import (
 //     So the view at 40m is the third, and Ann enters fan.
 //   - "Two views" is new, but counts the same events as an old condition, and inherits them (edit_inherit.go).
 //     So Ann enters browser at 30m, with the cause rule_changed.
-//   - "A search" is new, and no condition has retained searches. So Ann enters searcher only at 40m. A backfill would
-//     have read her first search from the log (edit_backfill.go).
+//   - "A search" is new, and no condition has retained searches. So Ann enters searcher only at 40m. This case has
+//     no log. A node's backfill would find her first search there, and she would enter at 30m (edit_backfill.go).
 //
 // actors/partition/edit.go shows how the edit reaches every user.
 

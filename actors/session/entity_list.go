@@ -42,7 +42,8 @@ func (st *step) listWritten(c *rules.Copy, e *rules.Event, eventTime int64) (wri
 		st.list(entry)
 	}
 	for _, o := range st.s.owning().owned {
-		if o.Key == c.Key && (lists || o.Writer != entry.Writer) {
+		leftExpired := !lists && o.Writer == entry.Writer // omitting it makes a claim notify this key
+		if o.Key == c.Key && !leftExpired {
 			writers = append(writers, o.Writer)
 		}
 	}

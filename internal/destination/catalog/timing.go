@@ -7,10 +7,7 @@ import (
 
 // deliveryOf implements [control.Kind.Delivery].
 func deliveryOf(document, channel []byte) *schedule.Delivery {
-	cfg, err := Parse(Kind, document)
-	if err == nil && cfg.Channel != "" {
-		cfg, err = OnChannel(cfg, channel)
-	}
+	cfg, err := parseJoined(document, channel)
 	if err != nil {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/wallclock"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -46,7 +47,7 @@ func (c *compiler) setZones(at audience.Place, zones ...*zoneRule) {
 func (c *compiler) zoneAtLevel(at audience.Place, newest *time.Location) *time.Location {
 	zone := c.zones.Find(newest.String())
 	if zone == nil {
-		c.refuse(at, "%v", c.rs.level.Refuse("the time zone "+newest.String()))
+		c.refuse(at, "%v", c.rs.level.Refuse(level.Level.HasCurrentZones, "the time zone "+newest.String()))
 		return time.UTC
 	}
 	return zone

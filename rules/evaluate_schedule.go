@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -47,7 +48,7 @@ func (c *compiler) compileTiming(at decisionIndex) {
 // requireTiming refuses a key while a node may be unable to read it.
 func (c *compiler) requireTiming(at audience.Place, key string) {
 	if !c.rs.level.HasTiming() {
-		c.refuse(at, "%v", c.rs.level.Refuse(key))
+		c.refuse(at, "%v", c.rs.level.Refuse(level.Level.HasTiming, key))
 	}
 }
 

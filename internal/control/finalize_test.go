@@ -17,8 +17,8 @@ func leveledHook(file string, src []byte) (Spec, error) {
 		spec.OnFinalize = "will send forms"
 	}
 	spec.CheckLevel = func(at level.Level) error {
-		if at < level.Newest && strings.Contains(string(src), `"new"`) {
-			return at.Refuse("this URL")
+		if !at.HasModels() && strings.Contains(string(src), `"new"`) {
+			return at.Refuse(level.Level.HasModels, "this URL")
 		}
 		return nil
 	}

@@ -32,11 +32,11 @@ func checkKeyLevel(key *bus.WriteKey, at level.Level) error {
 	case at.HasIntakeOptions():
 		return nil
 	case key.CopyTimezone:
-		return at.Refuse("copying time zones")
+		return at.Refuse(level.Level.HasIntakeOptions, "copying time zones")
 	case key.DropEchoes:
-		return at.Refuse("dropping echoes")
+		return at.Refuse(level.Level.HasIntakeOptions, "dropping echoes")
 	case len(key.Background) > 0:
-		return at.Refuse("marking background calls")
+		return at.Refuse(level.Level.HasIntakeOptions, "marking background calls")
 	default:
 		return nil
 	}

@@ -39,6 +39,9 @@ func (l Level) NotifiesUnawareOwners() bool { return l >= 23 }
 // KeepsOwnedEntitiesEmpty reports whether an owned entity without any history takes no backfill.
 func (l Level) KeepsOwnedEntitiesEmpty() bool { return l >= 23 }
 
+// HasModels reports whether an installation may have models, the shared tables that rules read.
+func (l Level) HasModels() bool { return l >= 24 }
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string
@@ -58,5 +61,6 @@ func (l Level) Pending() []string {
 	add(l.RelistsOnlyByClaim(), "On a shared device, a server's event outside created_by no longer gives an old entity to the next user who signs in.")
 	add(l.NotifiesUnawareOwners(), "A user also remembers an entity that they claimed during an edit of created_by, so that it is erased with them.")
 	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer gives events to an owned entity that has expired, or has only ignored events.")
+	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
 	return changes
 }

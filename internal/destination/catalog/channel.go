@@ -123,7 +123,7 @@ func checkHoursLevel(at level.Level) error {
 	if at.HasTiming() {
 		return nil
 	}
-	return at.Refuse("send_during")
+	return at.Refuse(level.Level.HasTiming, "send_during")
 }
 
 // members reads a mapping of scalars with known keys. A missing one is an empty node at the mapping's place.

@@ -147,7 +147,7 @@ func checkListLevel(at level.Level) error {
 	if at.HasListColumns() {
 		return nil
 	}
-	return at.Refuse("a column type that splits a list")
+	return at.Refuse(level.Level.HasListColumns, "a column type that splits a list")
 }
 
 func (s *spec) supply() *control.Supply {

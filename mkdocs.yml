@@ -135,6 +135,7 @@ nav:
       - docs/reference/benchmarks.md
   - Releases:
       - CHANGELOG.md
+      - docs/releases/0.9.0.md
       - docs/releases/0.8.0.md
       - docs/releases/0.7.0.md
       - docs/releases/0.6.0.md

@@ -24,7 +24,7 @@ const (
 	module = "github.com/usher-audiences/usher"
 	// sourceVersion is the latest release, followed by unreleased if the source has changed since. A test compares it
 	// with the changelog.
-	sourceVersion = "v0.8.0" + unreleased
+	sourceVersion = "v0.9.0" + unreleased
 	unreleased    = "+dev"
 	// shortCommit is the length of a commit in a version.
 	shortCommit = 8

@@ -119,6 +119,7 @@ nav:
       - docs/reference/gateway.md
       - docs/reference/browser.md
       - docs/reference/sources.md
+      - docs/reference/models.md
       - docs/reference/destinations.md
       - docs/reference/kafka.md
       - docs/reference/channels.md

@@ -295,7 +295,9 @@ func messages(state []byte) []stored {
 func everyCondition() string {
 	text := "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"
 	// The stored examples name audiences by number, so a later kind of condition must not renumber them.
-	isLater := func(example string) bool { return strings.HasPrefix(example, "{changed:") }
+	isLater := func(example string) bool {
+		return strings.HasPrefix(example, "{changed:") || strings.HasPrefix(example, "{model:")
+	}
 	for i, example := range slices.DeleteFunc(audience.Examples(), isLater) {
 		text += fmt.Sprintf("---\naudience: a%02d\nwhen: %s\nhold_for: 1s\ncooldown: 1h\nmax_entries: {count: 3, per: day}\n", i, example)
 	}

@@ -37,6 +37,8 @@ func (e *Evaluator) evaluate(x *expression) valueResult {
 			y.next = min(y.next, e.sessionEnd())
 		}
 		return y
+	case x.rows != nil:
+		return e.currentRows(x)
 	case x.program == nil:
 		return e.evaluate(x.inputs[0].value)
 	}

@@ -18,6 +18,7 @@ type valueSet struct {
 	carry      map[membership.AudienceKey][]carriedField
 	sources    []condIndex // all value sources
 	perEvent   []condIndex // those that any event changes
+	readsRows  bool        // some value or condition has the keyword model
 }
 
 // attribute is a compiled attribute.
@@ -26,7 +27,7 @@ type attribute struct {
 	def    audience.Versioned
 	scope  scopeIndex
 	public bool
-	inline bool        // a formula condition or a named value, which has no document
+	inline bool        // a formula or model condition, a named value or an id, which has no document
 	value  *expression // nil while it is being compiled
 
 	trusted *attribute // the variant for fields with trusted_only; nil if none reads it
@@ -38,7 +39,7 @@ type carriedField struct {
 	value *expression
 }
 
-// expression is a compiled value: a source, another attribute, or a formula over attributes.
+// expression is a compiled value: a source, another attribute, a model's rows, or a formula over attributes.
 type expression struct {
 	draft       *draft    // of a source; only its id is used after compiling
 	source      condIndex // valid if draft is not nil
@@ -49,7 +50,8 @@ type expression struct {
 	result      *cel.Type    // how formulas see the value
 	fingerprint uint64       // equal for expressions that compute the same
 
-	trends trends // of a formula
+	trends trends     // of a formula
+	rows   *rowSource // set for a model's current rows; inputs has their id
 }
 
 // valueUse records the dependents of a value source.
@@ -127,6 +129,8 @@ func (c *compiler) expression(v *audience.Value) *expression {
 	switch of := v.Of.(type) {
 	case nil:
 		return c.formulaExpression(v)
+	case *audience.ModelRows:
+		return c.rowsExpression(of)
 	case *audience.AttributeRef:
 		a := c.attribute(of.Path) // CheckSet has found it
 		named := c.resolve(a, v.Place)
@@ -252,7 +256,7 @@ func (rs *RuleSet) expressionsOf(d *audience.Definition) []*expression {
 	return all
 }
 
-// Dependencies returns the keys of the audiences, attributes and entity that a definition refers to
+// Dependencies returns the keys of the audiences, attributes, models and entity that a definition names
 // directly. Every identifier of a formula counts, so some keys may name nothing.
 func Dependencies(d *audience.Definition) []membership.AudienceKey {
 	var keys []membership.AudienceKey
@@ -268,6 +272,8 @@ func Dependencies(d *audience.Definition) []membership.AudienceKey {
 			keys = append(keys, c.Audience)
 		case *audience.AttributeRef:
 			keys = append(keys, audience.AttributeKey(c.Path))
+		case *audience.ModelRows:
+			keys = append(keys, audience.ModelKey(c.Model))
 		case *audience.Formula:
 			keys = append(keys, formulaDependencies(&c.Value)...)
 		case *audience.Value:

@@ -13,10 +13,12 @@ import (
 // trusted reports whether the event came from a server or from its user.
 func (ev *Event) trusted() bool { return !ev.Public || ev.Verified }
 
-// variant prefixes an identity with its scope, and while a field with trusted_only is compiled, so that it
+// variant prefixes an identity with its scope, and with the senders that count if not all do, so that it
 // shares no state with others.
 func (c *compiler) variant(text string) string {
-	if c.trustedOnly {
+	if c.serverOnly {
+		text = "server " + text
+	} else if c.trustedOnly {
 		text = "trusted " + text
 	}
 	return c.inScope(text)
@@ -30,6 +32,12 @@ func (c *compiler) carried(f *audience.Carried) *expression {
 		c.refused = append(c.refused, audience.Diagnostic{
 			Place: f.Value.Place, Message: fmt.Sprintf("field %q has trusted_only, but reads the session, which any key can change", f.Name),
 			Remedy: "carry a trait, a context value or an event's property instead",
+		})
+	}
+	if f.OnChange && len(x.rowSources()) > 0 {
+		c.refused = append(c.refused, audience.Diagnostic{
+			Place: f.Value.Place, Message: fmt.Sprintf("field %q has on_change, but reads a model's current rows, and a load is no such change", f.Name),
+			Remedy: "remove on_change, and test the row in when",
 		})
 	}
 	c.trustedOnly = false

@@ -30,6 +30,7 @@ type compiler struct {
 
 	scope       scopeIndex // of the definition being compiled
 	trustedOnly bool       // a field with trusted_only is being compiled
+	serverOnly  bool       // the id of a model's rows is being compiled, and pages cannot set it
 }
 
 // draft is a condition before conditions are numbered. Drafts are deduplicated by canonical text, and
@@ -91,6 +92,11 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 // CompileAt is [CompileFor] with the results and the words of a level. An installation's definitions must be
 // compiled at their revision's level, which stays that of the previous release until `usher finalize`.
 func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.Versioned) (*RuleSet, error) {
+	return compileListed(evaluation, at, revision, defs, nil)
+}
+
+// compileListed is [CompileAt] with the models' listed columns: see [RuleSet.WithColumns].
+func compileListed(evaluation int, at level.Level, revision uint64, defs []audience.Versioned, listed map[string][]string) (*RuleSet, error) {
 	defs = slices.Clone(defs)
 	slices.SortFunc(defs, func(a, b audience.Versioned) int { return cmp.Compare(a.Audience, b.Audience) })
 	plain := make([]*audience.Definition, len(defs))
@@ -111,11 +117,13 @@ func CompileAt(evaluation int, at level.Level, revision uint64, defs []audience.
 			decisionByName: make(map[string]decisionIndex, len(defs)),
 			paths:          paths,
 			entry:          newEntryNodes(paths),
+			listed:         listed,
 		},
 		zones:    audience.Zones{Level: at},
 		conds:    make(map[string]*draft),
 		matchers: make(map[string]*matcher),
 	}
+	c.draftModels(defs)
 	defs = c.draftValues(c.draftDeclarations(defs))
 	trees := make(map[membership.AudienceKey]*tree, len(defs))
 	for _, d := range defs {
@@ -183,6 +191,7 @@ func (c *compiler) finish() {
 	c.rs.sessionIndex = newSessionIndex(c.rs.conds)
 	c.rs.indexContext()
 	c.rs.indexUsers()
+	c.rs.indexRowReaders()
 	empty := NewEvaluator()
 	empty.Begin(&State{}, "", c.rs, 1)
 	for i := range c.rs.conds {
@@ -232,14 +241,23 @@ func (c *compiler) trees(of []audience.Condition) []*tree {
 
 // leaf compiles a leaf condition, or returns the existing one with the same identity.
 func (c *compiler) leaf(cond audience.Condition) *tree {
-	text := c.variant(audience.CanonicalCondition(cond))
+	lookups, listed := c.rs.lookupsOf(cond)
+	text := c.variant(audience.CanonicalCondition(cond)) + lookups
 	d := c.conds[text]
 	if d == nil {
-		d = &draft{condition: condition{id: textID(text), text: text, label: cond.Label(), needs: cond.Needs(), source: cond, scope: c.scope, trustedOnly: c.trustedOnly}}
+		d = &draft{condition: condition{
+			id: textID(text), text: text, label: cond.Label(), needs: cond.Needs(), source: cond,
+			scope: c.scope, trustedOnly: c.trustedOnly || c.serverOnly,
+		}}
 		c.conds[text] = d
 		c.order = append(c.order, d)
-		if c.draft(d, cond); d.eventKey != "" {
-			d.eventKey, d.family = c.variant(d.eventKey), c.variant(d.family)
+		c.refuseStoredLookups(cond)
+		c.draft(d, cond)
+		if d.eventKey != "" {
+			d.eventKey, d.family = c.variant(d.eventKey)+lookups, c.variant(d.family)+lookups
+		}
+		if !listed {
+			d.fedBy = nil
 		}
 		if zoned, ok := d.leaf.(zonedLeaf); ok {
 			c.setZones(cond.At(), zoned.zoneRules()...)
@@ -294,7 +312,7 @@ func (c *compiler) matcher(m *audience.Match) *matcher {
 	if known := c.matchers[text]; known != nil {
 		return known
 	}
-	out := &matcher{call: m.Call, scope: c.scope, trustedOnly: c.trustedOnly}
+	out := &matcher{call: m.Call, scope: c.scope, trustedOnly: c.trustedOnly, serverOnly: c.serverOnly}
 	for _, name := range m.Names {
 		if !slices.Contains(out.names, name) {
 			out.names = append(out.names, name)
@@ -302,7 +320,7 @@ func (c *compiler) matcher(m *audience.Match) *matcher {
 	}
 	for i := range m.Where {
 		w := &m.Where[i]
-		s := slotComparison{name: w.Path, path: c.rs.paths.add(w.Path), compare: c.comparison(w)}
+		s := slotComparison{name: w.Path, path: c.rs.paths.addCompared(w), compare: c.comparison(w)}
 		if s.compare.uncomparable(&value{kind: textValue}) {
 			s.read = &typedRead{path: w.Path, date: s.compare.dated(), version: s.compare.versioned()}
 			out.reads = append(out.reads, s.read)

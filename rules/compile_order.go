@@ -48,7 +48,8 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
-	at := c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
+	lookups, _ := c.rs.lookupsOf(d.When)
+	at := c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition) + lookups, audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
 	c.follow(&c.rs.decisions[at])
 	c.compileTiming(at)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -33,6 +34,12 @@ type RuleSet struct {
 	entities     []entity             // by name
 	scopes       membership.Scopes    // their names
 	consents     consents
+
+	models     []*audience.Model   // by name
+	listed     map[string][]string // see WithColumns; nil lists every column
+	rows       model.Tables        // see WithRows; nil until then
+	load       *load               // see AsLoad; nil for an edit
+	rowReaders []condIndex         // the conditions that depend on current rows
 
 	placeholders    membership.Placeholders
 	forgetAnonymous audience.Millis

@@ -31,7 +31,7 @@ type condition struct {
 	onDemand     bool         // the result is computed when needed, and not recorded
 	scoped       bool         // the result depends on which session is open
 	multiFeed    bool         // one event can feed it in several roles
-	trustedOnly  bool         // it is a source of a field with trusted_only
+	trustedOnly  bool         // it is a source of a field with trusted_only, or an id that only servers set
 	readsSession bool         // it reads a session property, so the sessionIndex has its deadlines
 	readsClock   bool         // it reads the time of day
 	width        int          // number of values stored per occurrence
@@ -255,6 +255,8 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 		c.draftAttribute(d, cond)
 	case *audience.Formula:
 		c.draftFormula(d, cond)
+	case *audience.ModelRows:
+		c.draftModelRows(d, cond)
 	case *audience.Value:
 		c.draftValue(d, cond)
 	default:

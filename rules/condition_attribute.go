@@ -19,6 +19,9 @@ func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
 	d.leaf = &attributeLeaf{c.rs.values.byName[cond.Path], c.comparison(&cond.Comparison)} // CheckSet has found it
 }
 
+// isFormula reports whether the condition is a formula, and not a named attribute or a model's rows.
+func (l *attributeLeaf) isFormula() bool { return l.attribute.inline && l.attribute.value.rows == nil }
+
 func (l *attributeLeaf) comparison() comparison { return l.compare }
 
 // datedWithoutHistory reports whether time can change the result for a user without any data, whom empty evaluates.
@@ -62,7 +65,7 @@ func (l *attributeLeaf) current(e *Evaluator, c condIndex) (holds bool, next int
 
 func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 	y := e.compute(l.attribute.value, false)
-	if l.attribute.inline {
+	if l.isFormula() {
 		return observation{e.variables(l.attribute.value), y.inexact}
 	}
 	v := valueOf(y.value)
@@ -71,8 +74,11 @@ func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 }
 
 func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed any) string {
-	if l.attribute.inline {
+	if l.isFormula() {
 		return cmp.Or(e.failure(l.attribute.value), "it is not true")
+	}
+	if l.attribute.inline {
+		return "a matching row"
 	}
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }

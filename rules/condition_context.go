@@ -24,13 +24,14 @@ func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
 		return
 	}
 	compare := c.comparison(&cond.Comparison)
-	d.leaf = &contextLeaf{path: c.inScope(cond.Path), compare: compare, dated: compare.timed()}
-	c.readContext(cond.Path)
+	lookups, _ := c.rs.lookupsOf(cond)
+	name := c.inScope(cond.Path) + lookups
+	d.leaf = &contextLeaf{path: name, compare: compare, dated: compare.timed()}
+	c.readContext(name, cond.Path)
 }
 
-// readContext adds a path to the sorted RuleSet.context, unless it is there.
-func (c *compiler) readContext(path string) {
-	name := c.inScope(path)
+// readContext adds a path to the sorted RuleSet.context under a name, unless it is there.
+func (c *compiler) readContext(name, path string) {
 	i, ok := slices.BinarySearchFunc(c.rs.context, name, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
 	if !ok {
 		c.rs.context = slices.Insert(c.rs.context, i, contextPath{path: name, scope: c.scope, node: c.rs.paths.add("context." + path)})

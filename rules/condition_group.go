@@ -343,6 +343,9 @@ type groupRows struct {
 
 // groupRows returns the rows at the longest prefix that two paths share, nil if there is none.
 func (c *compiler) groupRows(key, property string) *groupRows {
+	if list := c.rs.paths.addRowsOfID(key, property); list != nil {
+		return &groupRows{list: list, key: idMember, value: property[len(key)+1:]}
+	}
 	end := 0
 	for at := 0; at < min(len(key), len(property)) && key[at] == property[at]; at++ {
 		if key[at] == '.' {
@@ -350,7 +353,9 @@ func (c *compiler) groupRows(key, property string) *groupRows {
 		}
 	}
 	if list := key[:end]; list != "" && list != "context" && list != "traits" {
-		return &groupRows{list: c.rs.paths.add(list), key: key[end+1:], value: property[end+1:]}
+		rows := &groupRows{key: key[end+1:], value: property[end+1:]}
+		rows.list = c.rs.paths.addRows(list, []audience.Comparison{{Path: rows.key}, {Path: rows.value}})
+		return rows
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ type heldLeaf struct {
 
 func (c *compiler) draftHeld(d *draft, cond *audience.Held) {
 	name := fmt.Sprintf("held %016x", d.id)
-	inner := c.inScope(audience.CanonicalCondition(cond.Of))
+	inner := c.rs.identity(c.scope, cond.Of)
 	d.held = &heldDraft{decision{name: name, fingerprint: name, held: cond.For, inner: inner, scope: c.scope}, c.tree(cond.Of)}
 	d.leaf = &heldLeaf{}
 }

@@ -51,6 +51,8 @@ when: {event: Product Viewed, per: sku, count: 2}
 ---
 attribute: top
 value: {event: Product Viewed, per: sku}
+---
+model: account
 `
 	for i, when := range audience.Examples() {
 		text += fmt.Sprintf("---\naudience: a%d\nwhen: %s\n", i, when)

@@ -15,10 +15,14 @@ type traitLeaf struct {
 	rest    []string // the path below that trait
 	compare comparison
 	dated   bool // compare depends on the time
+	// serverOnly makes it read the latest value that a server has set for the key, which no page can choose.
+	serverOnly bool
 }
 
 func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
-	d.leaf = newTraitLeaf(cond.Path, c.comparison(&cond.Comparison))
+	l := newTraitLeaf(cond.Path, c.comparison(&cond.Comparison))
+	l.serverOnly = c.serverOnly
+	d.leaf = l
 }
 
 func newTraitLeaf(path string, compare comparison) *traitLeaf {
@@ -28,15 +32,23 @@ func newTraitLeaf(path string, compare comparison) *traitLeaf {
 
 // value returns the trait whose name is the whole path or, failing that, the nested value at the path.
 func (l *traitLeaf) value(ts Traits) value {
-	if flat := ts.valueFor(l.path, l.path); flat != nil || len(l.rest) == 0 {
+	if flat := l.root(ts, l.path); flat != nil || len(l.rest) == 0 {
 		return valueOf(flat)
 	}
-	return stepwise(ts.valueFor(l.name, l.path), l.rest)
+	return stepwise(l.root(ts, l.name), l.rest)
+}
+
+// root returns a top-level trait as it counts for the leaf.
+func (l *traitLeaf) root(ts Traits, name string) any {
+	if l.serverOnly {
+		return ts.serverValue(name)
+	}
+	return ts.valueFor(name, l.path)
 }
 
 // roots returns the traits on which [traitLeaf.value] depends.
 func (l *traitLeaf) roots(ts Traits) (flat, nested any) {
-	return ts.valueFor(l.path, l.path), ts.valueFor(l.name, l.path)
+	return l.root(ts, l.path), l.root(ts, l.name)
 }
 
 func (l *traitLeaf) holds(e *Evaluator, c condIndex) bool {
@@ -107,7 +119,7 @@ type traitPath struct {
 // pathOf returns the entry of a leaf's path, after adding it.
 func (ix *traitIndex) pathOf(l *traitLeaf) *traitPath {
 	for _, p := range ix.byName[l.path] {
-		if p.reader.path == l.path {
+		if p.reader.path == l.path && p.reader.serverOnly == l.serverOnly {
 			return p
 		}
 	}

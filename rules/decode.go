@@ -52,6 +52,9 @@ func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 		x.finishFlat()
 	}
 	x.finishSession()
+	if len(rs.paths.derived) > 0 {
+		x.finishLookups(rs.rows)
+	}
 	ev.values = x.found
 	return nil
 }

@@ -29,6 +29,7 @@ type pathSet struct {
 	properties, context, traits pathNode
 	sessionID, active           *pathNode
 	slots                       int32 // their number, without the flat ones, which come last
+	lookups                           // the values that come from models, which are in no trie
 }
 
 func newPathSet() *pathSet {
@@ -41,6 +42,9 @@ func newPathSet() *pathSet {
 // add registers a path as written in where. It is relative to properties unless it starts with "context." or
 // "traits.".
 func (ps *pathSet) add(path string) *pathNode {
+	if id, column := ps.split(path); id != nil {
+		return ps.addColumn(id, column)
+	}
 	node, rest := &ps.properties, path
 	if after, ok := strings.CutPrefix(path, "context."); ok {
 		node, rest = &ps.context, after
@@ -102,6 +106,9 @@ func (ps *pathSet) number() {
 	tops := [...]*pathNode{&ps.properties, &ps.context, &ps.traits}
 	for _, top := range tops {
 		ps.slots = top.number(ps.slots)
+	}
+	for _, derived := range ps.derived {
+		ps.slots = derived.number(ps.slots)
 	}
 	next := ps.slots
 	for _, top := range tops {

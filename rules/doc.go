@@ -71,6 +71,7 @@
 //   - merge: identity merges
 //   - consent, channel, slot: consents, the channels that need them, and the slots of caps
 //   - entity: scopes, and the copies of events for entities
+//   - model: shared tables, which events and conditions read
 //   - import: historical events
 //   - measurement: holdouts and goals
 //   - explain, lint: explanations and warnings

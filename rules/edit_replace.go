@@ -254,6 +254,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 	}
 	diff.planMigrations()
 	diff.findRedefined()
+	diff.findReloaded()
 	diff.edited = len(diff.reevaluate)
 	diff.findCorrected()
 	return diff

@@ -80,8 +80,9 @@ type replayPlanner struct {
 
 func planReplay(from, to *RuleSet) *replayPlanner {
 	w := &replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
+	relinked := !sameLookups(from, to) // an unchanged definition can then have new conditions
 	for _, d := range append(to.Definitions(), to.Attributes()...) {
-		if !from.has(d.Audience, d) {
+		if relinked || !from.has(d.Audience, d) {
 			w.audience(d)
 		}
 	}
@@ -145,10 +146,11 @@ func (w *replayPlanner) set() *RuleSet {
 	if 2*len(defs) >= len(w.to.keys) {
 		return w.to
 	}
-	set, err := CompileAt(w.to.evaluation, w.to.level, w.to.revision, defs)
+	set, err := compileListed(w.to.evaluation, w.to.level, w.to.revision, defs, w.to.listed)
 	if err != nil {
 		panic("rules: some of the definitions that were compiled do not compile: " + err.Error())
 	}
+	set.rows = w.to.rows
 	return set.WithPlaceholders(w.to.placeholders)
 }
 

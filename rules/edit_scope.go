@@ -185,6 +185,9 @@ func (e *Evaluator) HasStaleDecision() bool {
 	if !st.known {
 		return false
 	}
+	if e.missedRows() {
+		return true
+	}
 	for i := range st.records {
 		if cond := &e.set.conds[st.records[i].cond]; st.records[i].holds != cond.emptyResult && (e.anyStale(cond.targets) || e.anyStale(cond.guards)) {
 			return true

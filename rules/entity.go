@@ -47,7 +47,7 @@ func (rs *RuleSet) EntityOf(key membership.UserKey) *audience.Entity {
 	return nil
 }
 
-// Declarations returns the definitions of all entities, caps and consents, sorted by key. The caller must not
+// Declarations returns the definitions of all entities, caps, consents and models, sorted by key. The caller must not
 // change the slice.
 func (rs *RuleSet) Declarations() []audience.Versioned { return rs.declarations }
 

@@ -73,6 +73,8 @@ func TestEveryKindIsExplainedInAScope(t *testing.T) {
 		for _, key := range slices.Compact(Dependencies(defs[0])[1:]) {
 			if kind, name := audience.SplitKey(key); kind == audience.KindAudience {
 				text += "- {audience: " + name + ", scope: order, when: {event: A}}\n"
+			} else if kind == audience.KindModel {
+				text += "- {model: " + name + "}\n"
 			} else {
 				text += "- {attribute: " + name + ", scope: order, value: {event: A}}\n"
 			}

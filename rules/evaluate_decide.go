@@ -205,7 +205,7 @@ func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *mem
 	}
 
 	turnedFalse := was.raw && !rec.raw
-	byEdit := e.replaced != nil
+	byEdit := e.replaced != nil && !e.replaced.to.IsNewsAfter(e.replaced.from)
 	if turnedFalse && byEdit && was.member && (dec.paused() || e.interrupts(rec.decision)) {
 		rec.interrupted = true
 	}

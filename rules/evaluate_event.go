@@ -7,6 +7,9 @@ func (e *Evaluator) positionOf(at int64, seq uint64, partition int) position {
 
 // loadEvent makes an event's values those that conditions read.
 func (e *Evaluator) loadEvent(ev *Event) {
+	if len(e.set.paths.derived) > 0 {
+		e.set.requireRows()
+	}
 	e.cel.reset(ev, e.position.at)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -182,6 +183,9 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	if x.Unread == "" {
 		x.Unread = e.unknownZone(l)
 	}
+	if l, ok := l.(*attributeLeaf); ok && x.Unread == "" {
+		x.Unread = e.unreadIDs(l.attribute.value)
+	}
 	if l := e.set.conds[i].stateful; l != nil {
 		l.explain(e.Evaluator, i, c, &x)
 	}
@@ -190,8 +194,8 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 		x.Unwanted = e.side == negated
 	case e.side == negated:
 		x.Missing = ""
-		if l, ok := l.(*attributeLeaf); ok && l.attribute.inline {
-			x.Unread = e.failure(l.attribute.value)
+		if l, ok := l.(*attributeLeaf); ok && l.isFormula() {
+			x.Unread = cmp.Or(e.failure(l.attribute.value), x.Unread)
 		}
 	case x.Missing == "":
 		x.Missing = l.shortfall(e.Evaluator, c, x.Observed)
@@ -201,7 +205,7 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 
 // index finds a leaf condition of a definition in the rule set.
 func (e *Evaluator) index(c audience.Condition) condIndex {
-	i, ok := e.set.condition(textID(e.set.inScope(e.scope, audience.CanonicalCondition(c))))
+	i, ok := e.set.condition(textID(e.set.identity(e.scope, c)))
 	if !ok {
 		panic("rules: a condition of the definition is not in the rule set: " + audience.CanonicalCondition(c))
 	}

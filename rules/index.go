@@ -19,6 +19,7 @@ type matcher struct {
 
 	scope       scopeIndex
 	trustedOnly bool // it selects only trusted events
+	serverOnly  bool // it selects no public event, not even a verified one
 }
 
 // slotComparison compares the value at one path of an event.
@@ -31,6 +32,9 @@ type slotComparison struct {
 
 func (m *matcher) matches(e *Evaluator, now int64) bool {
 	if m.scope != e.scope || m.trustedOnly && !e.cel.ev.trusted() {
+		return false
+	}
+	if m.serverOnly && e.cel.ev.Public {
 		return false
 	}
 	for i := range m.where {

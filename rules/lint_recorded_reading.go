@@ -156,6 +156,8 @@ func (b *readingBuilder) condition(c audience.Condition, at site) (known bool) {
 		b.compareWith(c, &c.Comparison, at, "the session's "+c.Path)
 	case *audience.AttributeRef:
 		b.compareWith(c, &c.Comparison, at, "the attribute "+c.Path)
+	case *audience.ModelRows:
+		b.condition(c.ID, at.at("id").times(0))
 	case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.User:
 	default:
 		return false

@@ -232,11 +232,11 @@ func readForTest(t *testing.T, file string) string {
 // TestEveryKind compiles conditions of every kind, and fails if a new kind is incomplete.
 func TestEveryKind(t *testing.T) {
 	for _, when := range audience.Examples() {
-		defs, err := Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"))
+		defs, err := Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n---\nmodel: account\n"))
 		if err != nil {
 			t.Fatalf("%s: %v", when, err)
 		}
-		if _, err := Compile(1, []audience.Versioned{{Definition: defs[0]}, {Definition: defs[1]}, {Definition: defs[2]}}); err != nil {
+		if _, err := Compile(1, []audience.Versioned{{Definition: defs[0]}, {Definition: defs[1]}, {Definition: defs[2]}, {Definition: defs[3]}}); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 	}

@@ -48,7 +48,9 @@ func (c *compiler) draftMeasurement(d *audience.Definition) {
 			c.refused = append(c.refused, refused...)
 		}
 		by := c.matcher(&g.Match)
-		by.goals = append(by.goals, m)
+		if roots := d.Roots(); c.rs.readsListed(roots[len(roots)-1]) {
+			by.goals = append(by.goals, m)
+		}
 	}
 	if c.rs.measurements == nil {
 		c.rs.measurements = make(map[uint64]*measurement)

@@ -14,7 +14,7 @@ import (
 // unmet requirement.
 func TestEveryKindIsExplained(t *testing.T) {
 	for _, when := range audience.Examples() {
-		set := compileYAML(t, 1, "audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n")
+		set := compileYAML(t, 1, "audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n---\nmodel: account\n")
 		s, ev := session.New("u", set, session.Config{}), rules.NewEvaluator()
 		event, err := set.DecodeEvent([]byte(`{"event":"Other","userId":"u"}`), membership.JSON)
 		if err != nil {

@@ -130,8 +130,8 @@ func (st *step) decide(e *evaluation) []rules.Change {
 		return st.ev.Evaluate()
 	}
 	w := *st.s.wait
-	// Finalizing must not silence a deferred message. The entries that it causes have the cause of their waits.
-	byMessage := e.cause != "" && e.cause != membership.CauseSessionEnd && !e.finalizes
+	// Finalizing or a load must not silence a deferred message. The entries that they cause have the cause of their waits.
+	byMessage := e.cause != "" && e.cause != membership.CauseSessionEnd && !e.keepsCause
 	if byMessage && precedence(e.cause) >= precedence(w.trigger.cause) {
 		w.trigger = trigger{e.cause, membership.UserKey(strings.Clone(string(e.other))), strings.Clone(e.messageID), strings.Clone(e.eventName)}
 		st.s.wait = &w

@@ -30,12 +30,22 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	s.Init(key, from, p.cfg)
 	revision, err := s.read(p.filter.Reader(state, from, change.Rules))
 	state = p.filter.Reduced()
-	if err != nil || s.lags && !s.recordTraits(p.ev) {
+	if err != nil {
+		return false
+	}
+	spared := change.Rules.Spares(&s.state, from)
+	if spared && s.next > change.At {
+		return true
+	}
+	if s.lags && !s.recordTraits(p.ev) {
 		return false
 	}
 	at, seq, before, head := s.at, s.seq, s.instants(), p.headOf(s)
 	if head.next <= change.At {
 		return false
+	}
+	if spared {
+		return true
 	}
 	overtaken := s.next <= change.At || s.state.Known() && s.expired(change.At)
 	if !p.stepQuietly(s, change) || s.set != change.Rules {

@@ -139,7 +139,10 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 		st.ev.Resume()
 	}
 	on := st.onMessage(membership.CauseRuleChanged)
-	on.finalizes = rs.Level() != old.Level()
+	if rs.IsNewsAfter(old) {
+		on.cause = membership.CauseTraits
+	}
+	on.keepsCause = rs.Level() != old.Level() || rs.IsLoadAfter(old)
 	st.evaluate(on)
 }
 
@@ -165,7 +168,9 @@ func (st *step) migrate(rs *rules.RuleSet, b *rules.Backfill) {
 	s := st.s
 	st.ev.Heirless = s.without&RuleHeirs != 0
 	wasKnown := s.state.Known()
-	st.ev.SetWaitCause(rules.RuleChangeWait)
+	if !rs.IsNewsAfter(s.set) {
+		st.ev.SetWaitCause(rules.RuleChangeWait)
+	}
 	st.ev.Replace(rs, b)
 	revived := !wasKnown && s.state.Known()
 	if revived && expiresVisitors(rs) {

@@ -13,7 +13,8 @@ type evaluation struct {
 	seq       uint64 // of the message; 0 for a deadline
 	sessionID string // id of the session that just ended, which the transitions report
 	imported  bool   // the event is older than importedAfter
-	finalizes bool   // the input is a change of level
+	// keepsCause is set for a change of level and for a load. Neither becomes the cause of deferred transitions.
+	keepsCause bool
 	trigger
 }
 

@@ -131,6 +131,8 @@ func (d *Definition) canonicalHead() canonicalObject {
 	switch kind, name := SplitKey(d.Audience); kind {
 	case KindEntity:
 		return d.Entity.canonical()
+	case KindModel:
+		return d.Model.canonical()
 	case KindCap:
 		return d.Cap.canonical(name)
 	case KindConsent:

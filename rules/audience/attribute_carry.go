@@ -49,7 +49,11 @@ func (p *parser) carry(n *parserNode) []Carried {
 }
 
 func (p *parser) carried(name string, m parserMapping) Carried {
-	c := Carried{Name: name, Value: p.value(m.without("on_exit", "on_change", "from_pages", "trusted_only"))}
+	value := m.without("on_exit", "on_change", "trusted_only")
+	if m.get("model") == nil { // a model's from_pages is also the field's
+		value = value.without("from_pages")
+	}
+	c := Carried{Name: name, Value: p.value(value)}
 	c.OnExit = p.boolean(m.get("on_exit"), "on_exit")
 	c.OnChange = p.boolean(m.get("on_change"), "on_change")
 	if c.OnChange && !isWatchable(c.Value.Of) {
@@ -58,7 +62,7 @@ func (p *parser) carried(name string, m parserMapping) Carried {
 	if n := m.get("from_pages"); n != nil {
 		c.FromPages = p.boolean(n, "from_pages")
 		switch c.Value.Of.(type) {
-		case nil, *Trait, *AttributeRef:
+		case nil, *Trait, *AttributeRef, *ModelRows:
 		default:
 			p.report(n.Place, "from_pages applies only to traits, attributes and formulas", "remove it: events count whichever key sent them, unless the field has trusted_only")
 		}
@@ -86,7 +90,9 @@ func canonicalCarry(fields []Carried) string {
 		members := c.Value.members(canonicalForm{})
 		canonicalSet(&members, "on_exit", c.OnExit)
 		canonicalSet(&members, "on_change", c.OnChange)
-		canonicalSet(&members, "from_pages", c.FromPages)
+		if _, ofModel := c.Value.Of.(*ModelRows); !ofModel { // which has written it
+			canonicalSet(&members, "from_pages", c.FromPages)
+		}
 		canonicalSet(&members, "trusted_only", c.TrustedOnly)
 		out.set(c.Name, members.text())
 	}
@@ -131,6 +137,8 @@ func (l *linter) entersByTime(c Condition, negated bool, depth int) bool {
 		return !c.Within.Lifetime && (negated || !onlyLowerBounds(c.Operators))
 	case *Trait:
 		return slices.ContainsFunc(c.Operators, func(o Operator) bool { return o.Op == OpMoreThanAgo || o.Op == OpWithinLast || o.Op == OpWithinNext })
+	case *ModelRows: // a load is no message of the user either
+		return true
 	case *Membership:
 		other := l.byKey[c.Audience]
 		return other != nil && depth < referenceDepthMax && l.entersByTime(other.When, negated != c.NotMember, depth+1)
@@ -167,7 +175,9 @@ func schemaVariable() schema {
 
 func schemaAttributeValue() schema {
 	has := func(key string) schema { return schema{"required": []string{key}} }
-	return schema{"allOf": []any{schemaRef("field")}, "not": schemaAnyOf(has("on_exit"), has("on_change"), has("from_pages"), has("trusted_only"))}
+	fromPages := has("from_pages")
+	fromPages["not"] = has("model")
+	return schema{"allOf": []any{schemaRef("field")}, "not": schemaAnyOf(has("on_exit"), has("on_change"), fromPages, has("trusted_only"))}
 }
 
 func schemaAttribute() schema {

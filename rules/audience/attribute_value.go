@@ -10,11 +10,11 @@ import (
 
 // Value is the definition of an attribute or a carried field: a condition without its comparison, or a
 // formula over attributes. It implements [Condition] so that [Walk] reaches its source, but it is neither
-// true nor false, and within a condition appears only as a named value of a [Formula].
+// true nor false, and within a condition appears only as a named value of a [Formula], or as the id of [ModelRows].
 type Value struct {
 	Place
-	// Of is a [*Count], [*Aggregate], [*Trait], [*ContextProperty], [*SessionProperty] or
-	// [*AttributeRef]; nil for a formula.
+	// Of is a [*Count], [*Aggregate], [*Trait], [*ContextProperty], [*SessionProperty],
+	// [*AttributeRef] or [*ModelRows]; nil for a formula.
 	Of Condition
 	// Keep is the greatest length of the resulting list; 0 if keep was not given.
 	Keep int
@@ -47,7 +47,7 @@ func (c *AttributeRef) valueRules() (compared, keeps bool) { return len(c.Operat
 func valueWords() []string {
 	return []string{
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last",
-		"trait", "context", "session", "attribute", "formula",
+		"trait", "context", "session", "attribute", "formula", "model",
 	}
 }
 

@@ -156,7 +156,7 @@ func canonicalInput(in TestInput) any {
 	maps.Copy(out, in.Event)
 	out["at"] = in.At
 	switch {
-	case in.Call == "traits", in.Call == "":
+	case in.Call == "traits", in.Call == "rows", in.Call == "":
 	case in.Name != "":
 		out[in.Call] = in.Name
 	default:

@@ -14,7 +14,7 @@ import (
 // keyOrder lists keys in their conventional order. Other keys follow by name.
 func keyOrder() []string {
 	return []string{
-		"audience", "attribute", "entity", "cap", "consent", "name", "description", "withdrawn", "granted", "resubscribe", "audiences", "scope", "id", "events", "owned", "created_by", "groups", "status", "everyone", "public", "follow", "when", "value",
+		"audience", "attribute", "entity", "cap", "consent", "model", "name", "description", "withdrawn", "granted", "resubscribe", "audiences", "scope", "id", "events", "owned", "created_by", "groups", "status", "everyone", "public", "follow", "when", "value",
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last", "of", "trait", "session", "context",
 		"sequence", "as", "absent", "where", "some", "count", "within", "since", "lasts", "held", "for",
 		"schedule", "enter_during", "hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "holdout", "goal", "backfill", "tests",

@@ -44,6 +44,7 @@ func CheckSet(defs []*Definition) error {
 	c.references()
 	c.attributes()
 	c.entities()
+	c.models()
 	c.measurements()
 	c.caps()
 	if c.cycles(); len(c.diags) == 0 {

@@ -2,7 +2,8 @@ package audience
 
 // Condition is one node of a definition's when: a group or a leaf. The concrete types are [*Group], [*Not],
 // [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*Changed], [*SessionProperty],
-// [*ContextProperty], [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*User], [*AttributeRef] and [*Formula].
+// [*ContextProperty], [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*User], [*AttributeRef], [*Formula] and
+// [*ModelRows].
 //
 // Each kind's file, condition_KIND.go, has its keywords, parser, schema, canonical form, labels and lint
 // rules. Package rules evaluates it.
@@ -13,7 +14,7 @@ type Condition interface {
 	Label() string
 	// Needs describes the comparison, as in ">= 3". It is empty for groups.
 	Needs() string
-	// Inner returns the child conditions, in source order, or a formula's named values.
+	// Inner returns the child conditions, in source order, or a formula's named values, or a model's id.
 	Inner() []Condition
 	// Events returns the condition's own event filters.
 	Events() []*Match
@@ -47,7 +48,7 @@ type describedWord struct{ word, description string }
 func kinds() []kind {
 	return []kind{
 		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), changedKind(), sessionKind(),
-		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), userKind(), attributeKind(), formulaKind(),
+		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), userKind(), attributeKind(), formulaKind(), modelKind(),
 	}
 }
 

@@ -43,6 +43,8 @@ func classifyReads(c Condition) (reads traitReads, known bool) {
 		reads.addZones(c.Place, c.Operators)
 	case *AttributeRef:
 		reads.addZones(c.Place, c.Operators)
+	case *ModelRows:
+		reads.addZones(c.Place, c.Comparison().Operators)
 	case *Group, *Not, *AtLeast, *Held, *Formula, *Value, *Sequence, *SessionProperty, *Membership, *Bucket, *User:
 	default:
 		return nil, false

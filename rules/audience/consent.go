@@ -36,8 +36,8 @@ func (d *Definition) Consent() string {
 }
 
 // IsGlobal reports whether d changes how messages are applied, so that every rule set needs it, whichever
-// definitions refer to it. Entities and consents do.
-func (d *Definition) IsGlobal() bool { return d.Entity != nil || d.Consent() != "" }
+// definitions refer to it. Entities, consents and models do.
+func (d *Definition) IsGlobal() bool { return d.Entity != nil || d.Consent() != "" || d.Model != nil }
 
 // consentDefinition reads a consent's document.
 func (p *parser) consentDefinition(m parserMapping) *Definition {

@@ -13,11 +13,12 @@ const (
 	KindEntity    = "entity"
 	KindCap       = "cap"
 	KindConsent   = "consent"
+	KindModel     = "model"
 )
 
 // DefinitionKinds returns the kinds of [Definition].
 func DefinitionKinds() []string {
-	return []string{KindAudience, KindAttribute, KindEntity, KindCap, KindConsent}
+	return []string{KindAudience, KindAttribute, KindEntity, KindCap, KindConsent, KindModel}
 }
 
 // JoinKey returns the key under which a definition is stored, listed and deleted: an audience's own key,
@@ -32,7 +33,7 @@ func JoinKey(kind, name string) membership.AudienceKey {
 // SplitKey is the inverse of [JoinKey].
 func SplitKey(key membership.AudienceKey) (kind, name string) {
 	kind, name, prefixed := strings.Cut(string(key), ":")
-	if prefixed && name != "" && (kind == KindAttribute || kind == KindEntity || kind == KindCap || kind == KindConsent) {
+	if prefixed && name != "" && (kind == KindAttribute || declares(kind)) {
 		return kind, name
 	}
 	return KindAudience, string(key)
@@ -47,8 +48,9 @@ func (d *Definition) Kind() string {
 // IsAudience reports whether d defines an audience.
 func (d *Definition) IsAudience() bool { return d.Kind() == KindAudience }
 
-// IsDeclaration reports whether d declares an entity, a cap or a consent. Its When is then nil.
-func (d *Definition) IsDeclaration() bool {
-	kind := d.Kind()
-	return kind == KindEntity || kind == KindCap || kind == KindConsent
+// IsDeclaration reports whether d declares an entity, a cap, a consent or a model. Its When is then nil.
+func (d *Definition) IsDeclaration() bool { return declares(d.Kind()) }
+
+func declares(kind string) bool {
+	return kind == KindEntity || kind == KindCap || kind == KindConsent || kind == KindModel
 }

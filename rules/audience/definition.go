@@ -18,6 +18,7 @@ type Definition struct {
 	Scope        string  // the name of an entity; empty for users
 	Entity       *Entity // set if the document declares an entity
 	Cap          *Cap    // set if the document declares a cap
+	Model        *Model  // set if the document declares a model
 	When         Condition
 	Follow       bool // see [Definition.Followed]
 	Everyone     bool
@@ -112,7 +113,8 @@ type Test struct {
 }
 
 // TestInput is one line of a test's timeline: an event, or a trait update,
-// whose Call is "traits" and whose traits are Event["traits"].
+// whose Call is "traits" and whose traits are Event["traits"]. A line whose Call is "rows" is a load:
+// Event["rows"] maps models to ids, and those to their rows. A nil row is removed.
 type TestInput struct {
 	Place
 	At    Millis

@@ -52,6 +52,8 @@ func (v *Value) selectsRows() bool {
 		return rowsOf(of.Operators) != nil
 	case *Aggregate:
 		return rowsOf(of.Operators) != nil
+	case *ModelRows:
+		return len(of.Where) > 0
 	}
 	return false
 }

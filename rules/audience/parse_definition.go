@@ -34,6 +34,8 @@ func (p *parser) definition(n *parserNode) *Definition {
 		d = p.capDefinition(m)
 	case m.get(KindConsent) != nil:
 		d = p.consentDefinition(m)
+	case m.get(KindModel) != nil:
+		d = p.modelDefinition(m)
 	default:
 		p.audienceDefinition(d, m)
 	}
@@ -142,6 +144,7 @@ func parserExample(what string) string {
 		"a cap":   "{cap: marketing, audiences: [checkout, cart], max_entries: {count: 2, within: 7d}}",
 		"holdout": "holdout: {percent: 10}", "goal": "goal: {event: Order Completed, within: 7d}",
 		"a test":       "{timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}",
+		"model":        "{model: account, id: {trait: account_id}, where: {plan: trial}}",
 		"schedule":     "schedule: {start: 2027-11-26, end: 2027-11-30, tz: Europe/Paris}",
 		"enter_during": "enter_during: {hour: {gte: 9, lt: 21}, tz: {trait: timezone, else: UTC}}",
 		"send_during":  "send_during: {hour: {gte: 9, lt: 21}, tz: {trait: timezone, else: UTC}}",

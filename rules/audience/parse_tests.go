@@ -85,9 +85,14 @@ func (p *parser) testInput(n *parserNode, start int64, isLast bool) TestInput {
 	}
 	calls := append([]string{"event"}, CallTypes()...)
 	fields := testFields()
-	p.only(m, "a line of the timeline", append(append([]string{"at"}, calls...), fields...))
 	p.needs(m, "a line of the timeline", "at")
 	in.At, _ = p.span(m.get("at"), "at")
+	if rows := m.get("rows"); rows != nil {
+		p.only(m, "a line with rows", []string{"at", "rows"})
+		in.Call, in.Event = "rows", map[string]any{"rows": p.testRows(rows)}
+		return in
+	}
+	p.only(m, "a line of the timeline", slices.Concat([]string{"at"}, calls, fields, []string{"rows"}))
 	in.Event = map[string]any{}
 	var written string // the call's word
 	for _, f := range m.fields {
@@ -105,6 +110,21 @@ func (p *parser) testInput(n *parserNode, start int64, isLast bool) TestInput {
 		p.checkTestInput(&in, m)
 	}
 	return in
+}
+
+// testRows reads the rows of a load, by model and id.
+func (p *parser) testRows(n *parserNode) map[string]any {
+	for _, model := range n.fields {
+		if !p.is(model.value, parserMap, "the rows of "+ClipWord(model.name), "a mapping from ids to rows") {
+			continue
+		}
+		for _, row := range model.value.fields {
+			if row.value.kind != parserNull {
+				p.is(row.value, parserMap, "row "+ClipWord(row.name), "a mapping of columns, or null")
+			}
+		}
+	}
+	return p.object(n, "rows")
 }
 
 // testCall reads the value beside a call's word.

@@ -28,7 +28,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, attribute, entity, cap, consent, destination or sync, or a list of them. SPEC.md, docs/reference/destinations.md and docs/sync.md define each keyword.",
+		"description": "One audience, attribute, entity, cap, consent, model, destination or sync, or a list of them. SPEC.md, docs/reference/destinations.md and docs/sync.md define each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("document")},
 		"else":        schemaRef("document"),
@@ -37,8 +37,9 @@ func schemaRoot() schema {
 }
 
 func schemaDefinitions() schema {
-	consentOrAudience := schema{"if": schema{"required": []string{"consent"}}, "then": schemaConsent(), "else": schemaDefinition()}
-	capOrOther := schema{"if": schema{"required": []string{"cap"}}, "then": schemaCap(), "else": consentOrAudience}
+	modelOrAudience := schema{"if": schema{"required": []string{"model"}}, "then": schemaModel(), "else": schemaDefinition()}
+	consentOrOther := schema{"if": schema{"required": []string{"consent"}}, "then": schemaConsent(), "else": modelOrAudience}
+	capOrOther := schema{"if": schema{"required": []string{"cap"}}, "then": schemaCap(), "else": consentOrOther}
 	defs := schema{
 		"definition":  schema{"if": schema{"required": []string{"attribute"}}, "then": schemaAttribute(), "else": schemaRef("declaration")},
 		"declaration": schema{"if": schema{"required": []string{"entity"}}, "then": schemaEntity(), "else": capOrOther},
@@ -257,7 +258,7 @@ func schemaTest() schema {
 	for _, word := range testFields() {
 		line[word] = schemaRef("text")
 	}
-	for _, word := range []string{"properties", "traits", "context"} {
+	for _, word := range []string{"properties", "traits", "context", "rows"} {
 		line[word] = schemaRef("object")
 	}
 	expected := schemaMapping("", schema{

@@ -157,6 +157,8 @@ func describeLeaf(c audience.Condition) string {
 		return map[bool]string{true: "are not in ", false: "are in "}[c.NotMember] + string(c.Audience)
 	case *audience.User:
 		return map[bool]string{true: "are known users", false: "are anonymous visitors"}[c.Known]
+	case *audience.ModelRows:
+		return "have a " + c.Label() + " that is " + c.Needs()
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
 	case *audience.TimeOfDay:

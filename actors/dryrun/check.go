@@ -37,7 +37,7 @@ type Outcome struct {
 	Surplus *Moment
 	// Wrong is the first attribute or data that differs; nil if none does.
 	Wrong *WrongValue
-	// Messages are the timeline's messages, in order.
+	// Messages are the timeline's messages and loads, in order.
 	Messages []Message
 	// Session is the user's state at the end of the test.
 	Session *session.Session
@@ -48,7 +48,7 @@ func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil &&
 
 // Check runs one test block of an audience in virtual time. The expected transitions must be complete up to
 // the test's last input or expectation, whichever is later. An error means that an input is invalid; a failed
-// expectation is reported in the [Outcome].
+// expectation is reported in the [Outcome]. All models start without rows, whichever set has.
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
 	c := &check{test: test, audience: name, out: &Outcome{}}
 	c.user, c.idField = userOf(set, test)
@@ -70,7 +70,7 @@ func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test,
 	if test.HeldOut {
 		heldOut = name
 	}
-	c.run = New(set.HoldingOut(heldOut), config, c.record)
+	c.run = New(set.HoldingOut(heldOut).WithRows(nil), config, c.record)
 	if err := c.play(); err != nil {
 		return nil, err
 	}
@@ -139,12 +139,20 @@ func (c *check) play() error {
 			continue
 		}
 		c.out.Moments = append(c.out.Moments, Moment{At: in.At, Input: in})
-		kind, body := inputBody(in)
-		if err := c.apply(kind, in.At, body); err != nil {
+		if err := c.input(in); err != nil {
 			return fmt.Errorf("%s: %w", in.Place, err)
 		}
 	}
 	return c.advance(c.until()+1, c.until())
+}
+
+// input applies one line of the timeline.
+func (c *check) input(in *audience.TestInput) error {
+	if in.Call == "rows" {
+		return c.load(in)
+	}
+	kind, body := inputBody(in)
+	return c.apply(kind, in.At, body)
 }
 
 // advance checks the values that are expected before one instant, and then advances time to another.
@@ -200,8 +208,13 @@ func (c *check) apply(kind rules.InputKind, at audience.Millis, body map[string]
 	if err != nil {
 		return err
 	}
+	return c.send(at, Message{Kind: kind, Body: data})
+}
+
+// send applies the test's next message.
+func (c *check) send(at audience.Millis, m Message) error {
 	c.seq++
-	m := Message{Kind: kind, At: c.test.Start + int64(at), Seq: c.seq, Body: data}
+	m.At, m.Seq = c.test.Start+int64(at), c.seq
 	c.out.Messages = append(c.out.Messages, m)
 	return c.run.Apply(m)
 }

@@ -28,6 +28,9 @@ type Change struct {
 //
 // New conditions are backfilled from past. If that is nil, they start empty.
 func (r *Run) Replace(c Change, past Past) error {
+	if r.set.NeedsRows() || c.Rules.NeedsRows() {
+		return ErrNoRows
+	}
 	r.advance(max(c.At, r.now))
 	if c.Rules.Revision() <= r.set.Revision() {
 		return r.takeFailure()
@@ -49,7 +52,7 @@ func (r *Run) Replace(c Change, past Past) error {
 	r.set = c.Rules
 	in := rules.Input{Kind: rules.RulesInput, At: r.now, Seq: c.Seq, Rules: c.Rules}
 	failed := r.takeFailure()
-	for _, u := range r.byKey() {
+	for _, u := range r.notSpared(c.Rules) {
 		if backfill != nil {
 			in.Backfill = backfill.Of(u.session.Key())
 		}
@@ -62,6 +65,19 @@ func (r *Run) Replace(c Change, past Past) error {
 	return failed
 }
 
+// notSpared returns the users that need a step for a change, in the order of their keys. It gives the others the rule
+// set at once: a replay can cross hundreds of loads, of which each concerns few users.
+func (r *Run) notSpared(set *rules.RuleSet) []*user {
+	var users []*user
+	for _, u := range r.users { // sorted below
+		if !u.session.SkipLoad(set) {
+			users = append(users, u)
+		}
+	}
+	slices.SortFunc(users, compareKeys)
+	return users
+}
+
 // Past reads the log's history for a backfill. It calls each, in order, for the messages after the instant
 // since (Unix milliseconds) and before the definition change. It may start earlier.
 type Past func(since int64, each func(Message)) error
@@ -69,6 +85,9 @@ type Past func(since int64, each func(Message)) error
 // Recall returns the backfilled history that merged keys send to their users for a definition change. It
 // belongs in the users' logs, before the change.
 func (r *Run) Recall(c Change, past Past) ([]session.Recalled, error) {
+	if c.Rules.NeedsRows() {
+		return nil, ErrNoRows
+	}
 	r.now = max(r.now, c.At)
 	_, recalls, err := r.replay(c, past)
 	return recalls, err

@@ -15,6 +15,9 @@ import (
 // event's timestamp or its own current time, whichever is later.
 const FromTimestamp int64 = -1
 
+// ErrNoRows is returned under a rule set that reads a model, and has no rows: see [rules.RuleSet.WithRows].
+var ErrNoRows = errors.New("the rules read a model, but its rows were not given")
+
 // Message is one message of a log.
 type Message struct {
 	Kind rules.InputKind // EventInput, TraitsInput, TickInput, or TransferInput of a partition's log
@@ -31,6 +34,8 @@ type Message struct {
 	// Revision is the revision that a definition change activates, or 0 for other messages. The Kind of a
 	// change is TickInput.
 	Revision uint64
+	// Load is the rule set of that revision, if the message is a line with rows of a test. [Run.Apply] activates it.
+	Load *rules.RuleSet
 	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
 	PublishID string
 	// WholeOnly is set for a message from before evaluation 21: see [rules.Input.WholeOnly].
@@ -118,12 +123,18 @@ func (r *Run) Session(key membership.UserKey) *session.Session {
 // Apply applies the next message. The error is a *membership.Rejection if the message is invalid. Its only
 // effect is then to advance time, if it has an ingestion time.
 func (r *Run) Apply(m Message) error {
+	if m.Load != nil {
+		return r.Replace(Change{At: m.At, Seq: m.Seq, Rules: m.Load}, nil)
+	}
 	r.current.Decode(r.set, m)
 	return r.Take(&r.current)
 }
 
 // Take is [Run.Apply] of a decoded message.
 func (r *Run) Take(d *Decoded) error {
+	if r.set.NeedsRows() {
+		return ErrNoRows
+	}
 	r.advance(d.Pass(r.now))
 	err := d.err
 	if key := d.Key(); key != "" {
@@ -140,6 +151,9 @@ func (r *Run) Take(d *Decoded) error {
 
 // Advance advances time without a message, and fires the deadlines that become due.
 func (r *Run) Advance(to int64) error {
+	if r.set.NeedsRows() {
+		return ErrNoRows
+	}
 	r.advance(max(to, r.now))
 	return r.takeFailure()
 }

@@ -60,8 +60,10 @@ func (r *Run) user(key membership.UserKey) *user {
 
 // byKey returns all users in the order of their keys.
 func (r *Run) byKey() []*user {
-	return slices.SortedFunc(maps.Values(r.users), func(a, b *user) int { return cmp.Compare(a.session.Key(), b.session.Key()) })
+	return slices.SortedFunc(maps.Values(r.users), compareKeys)
 }
+
+func compareKeys(a, b *user) int { return cmp.Compare(a.session.Key(), b.session.Key()) }
 
 // Adopt moves a key's state from another run to this one. Both must have the same rules and the same current
 // time.

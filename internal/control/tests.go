@@ -29,6 +29,9 @@ func (s *Service) FailingTests(ctx context.Context, plan *Plan) audience.Diagnos
 		return nil
 	}
 	set, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)
+	if err == nil && set != nil {
+		set, err = withAllColumns(set)
+	}
 	if err != nil {
 		return testsNotRun(tested[0], err)
 	}
@@ -42,6 +45,19 @@ func (s *Service) FailingTests(ctx context.Context, plan *Plan) audience.Diagnos
 	ctx, cancel := context.WithTimeout(ctx, testsTimeMax)
 	defer cancel()
 	return runTests(ctx, set.WithForgetAnonymous(0).WithForgetBlank(0), tested, sessions) // as in `usher test`, nobody expires
+}
+
+// withAllColumns returns the rule set as if loads had brought every column, because a test brings its own rows.
+func withAllColumns(set *rules.RuleSet) (*rules.RuleSet, error) {
+	if len(set.Models()) == 0 {
+		return set, nil
+	}
+	definitions := slices.Concat(set.Declarations(), set.Attributes(), set.Definitions())
+	all, err := rules.CompileAt(set.Evaluation(), set.Level(), set.Revision(), definitions)
+	if err != nil {
+		return nil, err
+	}
+	return all.WithPlaceholders(set.Placeholders()), nil
 }
 
 // tested returns the definitions whose tests a plan should pass. An unchanged one may refer to a changed one.

@@ -48,3 +48,23 @@ func TestTestsThatWereNotRunAreNoted(t *testing.T) {
 		t.Errorf("got %v, want a note", got)
 	}
 }
+
+func TestTestsNeedNoLoadOfTheirModel(t *testing.T) {
+	t.Parallel()
+	defs, err := rules.Parse("a.yaml", []byte(`
+- {model: product, id: product_id}
+- audience: a
+  when: {event: A, where: {product_id.brand: Acme}, within: 1h}
+  tests:
+    - timeline: [{at: 0s, rows: {product: {p1: {brand: Acme}}}}, {at: 1m, track: A, properties: {product_id: p1}}]
+      expect: [{at: 1m, entered: true}]
+`))
+	testutil.Must(t, err)
+	planned, err := rules.Compile(1, []audience.Versioned{{Definition: defs[0], Version: 1}, {Definition: defs[1], Version: 1}})
+	testutil.Must(t, err)
+	set, err := withAllColumns(planned.WithColumns(nil))
+	testutil.Must(t, err)
+	if got := runTests(t.Context(), set, defs, session.Config{}); len(got) != 0 {
+		t.Errorf("got %v, want no failure", got)
+	}
+}

@@ -72,18 +72,18 @@ func NearMisses(
 	default:
 		return nil
 	}
-	run := dryrun.New(set, sessions, func(*membership.Published) {})
+	run := dryrun.New(set.WithRows(nil), sessions, func(*membership.Published) {})
 	var latest latestEvents
 	var d dryrun.Decoded
 	for _, m := range o.Messages {
 		if m.At > at {
 			break
 		}
-		d.Decode(set, m)
+		d.Decode(run.Rules(), m)
 		if ev := d.Event(); ev != nil {
 			latest.add(ev, m.Seq, m.At)
 		}
-		_ = run.Take(&d) // the test has applied it without an error
+		_ = run.Apply(m) // the test has applied it without an error
 	}
 	_ = run.Advance(at) // likewise
 	var misses []membership.NearMiss

@@ -24,7 +24,7 @@ func LaterEntry(
 		return nil
 	}
 	var first *membership.Published
-	run := dryrun.New(set, sessions, func(p *membership.Published) {
+	run := dryrun.New(set.WithRows(nil), sessions, func(p *membership.Published) {
 		if first == nil && p.Audience == name && p.Kind == membership.Entered && p.Position.At > end {
 			first = new(p.Clone())
 		}

@@ -22,6 +22,8 @@ type Config struct {
 	Revisions map[uint64][]audience.Versioned
 	// Levels holds the level of each revision. A missing one has the newest.
 	Levels map[uint64]level.Level
+	// Models holds the rows of each revision. In a missing one, no model has been loaded.
+	Models map[uint64]Models
 	// Upgrades are the changes of evaluation version, in order.
 	Upgrades []Upgrade
 	// Panicked reports whether a panic was injected into a message's step. It may be nil.
@@ -199,7 +201,7 @@ func verdictsOf(tls []*timeline) []Verdict {
 
 // newTimeline returns the timeline of an empty log.
 func newTimeline(cfg *Config, exprs expressions, revisions map[uint64][]audience.Versioned) *timeline {
-	first := newRuleSet(nil, 0, 0, 0, revisions[0])
+	first := newRuleSet(nil, 0, 0, 0, revisions[0], cfg.modelsOf(0))
 	first.level = cfg.levelOf(0)
 	return &timeline{
 		cfg: cfg, exprs: exprs, revisions: revisions, ruleSets: []*ruleSet{first},
@@ -271,7 +273,8 @@ func (tl *timeline) add(m *Message) error {
 		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: membership.ReasonTooLarge})
 	}
 	if b.exprs = tl.exprs; b.imports != nil {
-		b.imports.of = newRuleSet(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])
+		revision := b.imports.Revision
+		b.imports.of = newRuleSet(nil, revision, 0, 0, tl.revisions[revision], tl.cfg.modelsOf(revision))
 	}
 	if s.body = b; own {
 		tl.scoped = append(tl.scoped, s)
@@ -290,7 +293,7 @@ func (tl *timeline) upgrade(seq uint64) {
 	for len(tl.upgrades) > 0 && tl.upgrades[0].After < seq {
 		last := tl.ruleSets[len(tl.ruleSets)-1]
 		tl.revisions = tl.upgrades[0].Revisions
-		rules := newRuleSet(last, last.revision, tl.upgrades[0].After, tl.verdict.LogTime, tl.revisions[last.revision])
+		rules := newRuleSet(last, last.revision, tl.upgrades[0].After, tl.verdict.LogTime, tl.revisions[last.revision], last.models)
 		rules.level = last.level
 		rules.firstOrder, rules.knew = upgradeOrder, tl.upgrades[0].Knew
 		tl.ruleSets, tl.upgrades = append(tl.ruleSets, rules), tl.upgrades[1:]
@@ -356,7 +359,7 @@ func (tl *timeline) addRules(m *Message) error {
 	if !known {
 		return fmt.Errorf("message %d puts revision %d in force, which is not given", m.Seq, revision)
 	}
-	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs)
+	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs, tl.cfg.modelsOf(revision))
 	rules.level = tl.cfg.levelOf(revision)
 	rules.remoteLinks = tl.remoteLinksFor(revision)
 	rules.planBackfill(last, change.Keep, defs)

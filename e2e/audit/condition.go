@@ -44,6 +44,8 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 		return holds(k.attribute(c.Path), k.zoned(&c.Comparison), k.comparedAt(c))
 	case *audience.Formula:
 		return holds(k.yield(&c.Value, readsAll), &audience.Comparison{Operators: []audience.Operator{{Op: audience.OpEq, Operand: true}}}, k.now)
+	case *audience.ModelRows:
+		return len(k.matchingCurrentRows(c, readsAll)) > 0
 	case *audience.Membership:
 		return k.audiences[c.Audience].isMember() != c.NotMember
 	case *audience.Held:
@@ -125,9 +127,12 @@ func (k *keyAudit) held(c *audience.Held) bool {
 // definition read that path, and no backfill has read it since.
 func (k *keyAudit) latestContext(c *audience.ContextProperty) any {
 	latest := k.events[len(k.events)-1]
-	replayed := k.replayed[c.Path]
-	if latest.revision >= k.rules.read[c.Path] || replayed != nil && replayed.compare(latest) == 0 {
-		return at(latest.context, c.Path)
+	path := k.rules.contextKey(c)
+	if latest.revision >= k.rules.read[path] {
+		return latest.field("context." + c.Path)
+	}
+	if replayed := k.replayed[path]; replayed != nil && replayed.compare(latest) == 0 {
+		return replayed.field("context." + c.Path)
 	}
 	return missing
 }

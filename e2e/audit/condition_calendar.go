@@ -200,6 +200,8 @@ func readsZoneTrait(c audience.Condition) bool {
 		return c.ZoneTrait != ""
 	case *audience.ContextProperty:
 		return namesZoneTrait(&c.Comparison)
+	case *audience.ModelRows:
+		return namesZoneTrait(overRows(c))
 	}
 	return windowOf(c).Zone.Trait != ""
 }

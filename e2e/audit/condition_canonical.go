@@ -40,6 +40,8 @@ func canonical(c audience.Condition) string {
 		return text("attribute", canonicalComparison(&c.Comparison, nil))
 	case *audience.Formula:
 		return canonicalValue(&c.Value)
+	case *audience.ModelRows:
+		return text("model", c.Model, canonicalValue(c.ID), canonicalRows(&audience.Rows{Where: c.Where}), c.Columns, c.FromPages)
 	case *audience.Membership:
 		return text("audience", c.Audience, c.NotMember)
 	case *audience.Held:

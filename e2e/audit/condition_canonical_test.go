@@ -50,11 +50,14 @@ func TestCanonicalAgreesWithParser(t *testing.T) {
 // TestEveryKind audits a condition of every kind, so that it fails when the auditor lacks a new one.
 func TestEveryKind(t *testing.T) {
 	for _, when := range audience.Examples() {
-		defs, err := audience.Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"))
+		defs, err := audience.Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n---\nmodel: account\n"))
 		if err != nil {
 			t.Fatalf("%s: %v", when, err)
 		}
-		cfg := Config{Partitions: 1, Revisions: map[uint64][]audience.Versioned{1: {{Definition: defs[0], Version: 1}, {Definition: defs[1], Version: 1}, {Definition: defs[2], Version: 1}}}}
+		cfg := Config{Partitions: 1, Revisions: make(map[uint64][]audience.Versioned)}
+		for _, d := range defs {
+			cfg.Revisions[1] = append(cfg.Revisions[1], audience.Versioned{Definition: d, Version: 1})
+		}
 		log := []Message{
 			{Seq: 1, Time: 1e18, Kind: subject.KindRules, Payload: []byte(`{"revision":1}`)},
 			{Seq: 2, Time: 1e18 + 1e9, Kind: subject.KindEvents, Payload: []byte(`{"event":"Product Added","userId":"u"}`)},

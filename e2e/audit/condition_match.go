@@ -12,8 +12,11 @@ func matches(e *entry, m *audience.Match) bool {
 	if e.call != m.Call && !requires(m, anyCall) || requires(m, isTrusted) && !e.trusted() || !named(e.name, m.Names) {
 		return false
 	}
+	if requires(m, isServers) && e.standing() < 2 {
+		return false
+	}
 	for i := range m.Where {
-		if w := &m.Where[i]; w.Path != anyCall && w.Path != isTrusted && !refers(w) && !holds(e.field(w.Path), e.zoned(w), e.o) {
+		if w := &m.Where[i]; !isMarker(w.Path) && !refers(w) && !e.whole().holds(e.zoned(w), e.o) {
 			return false
 		}
 	}
@@ -32,8 +35,8 @@ func refers(c *audience.Comparison) bool {
 	return slices.ContainsFunc(c.Operators, func(op audience.Operator) bool { return op.Ref != "" })
 }
 
-// field is the value at a path of where.
-func (e *entry) field(path string) any {
+// sent is the value at a path of where, as the sender has put it there.
+func (e *entry) sent(path string) any {
 	if rest, isContext := strings.CutPrefix(path, "context."); isContext {
 		return at(e.context, rest)
 	}
@@ -45,6 +48,9 @@ func (e *entry) field(path string) any {
 
 // matching returns the events that a condition may count and a match selects.
 func (k *keyAudit) matching(c audience.Condition, m *audience.Match) list {
+	if k.rules.unlisted[c] {
+		return nil
+	}
 	events, known := k.selected[m]
 	if !known {
 		events = selected(k.events, m)

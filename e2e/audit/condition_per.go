@@ -53,13 +53,19 @@ func (k *keyAudit) shares(c *audience.Aggregate, e *entry, add func(key string, 
 		n++
 	}
 	prefix := strings.Join(key[:n], ".")
-	if rows, isList := e.field(prefix).([]any); isList && n > 0 && prefix != "context" && prefix != "traits" {
-		for _, row := range rows {
-			if _, isObject := row.(map[string]any); !isObject {
-				continue
+	if idPath, paired := e.models.pairsByID(c); paired {
+		for _, id := range members(e.sent(idPath)) {
+			one := eventPart{models: e.models, sent: func(string) any { return id }}
+			for _, text := range groupKeys(one.field(c.Per.Path)) {
+				add(text, one.field(c.Property))
 			}
-			for _, text := range groupKeys(at(row, strings.Join(key[n:], "."))) {
-				add(text, at(row, strings.Join(path[n:], ".")))
+		}
+		return
+	}
+	if _, isList := e.field(prefix).([]any); isList && n > 0 && prefix != "context" && prefix != "traits" {
+		for _, row := range e.whole().parts(prefix) {
+			for _, text := range groupKeys(row.field(strings.Join(key[n:], "."))) {
+				add(text, row.field(strings.Join(path[n:], ".")))
 			}
 		}
 		return

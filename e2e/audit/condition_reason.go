@@ -28,6 +28,9 @@ func (k *keyAudit) reasons(when audience.Condition) []membership.Reason {
 		case *audience.Count:
 			reason.Observed = len(k.counted(c, &c.Match, c.Within, c.Since))
 			reason.True = k.truth(c)
+		case *audience.ModelRows:
+			reason.Observed = len(k.matchingCurrentRows(c, readsAll))
+			reason.True = k.truth(c)
 		default:
 			reason.True = k.truth(c)
 		}

@@ -65,11 +65,15 @@ func (k *keyAudit) selectRows(v any, ops []audience.Operator) any {
 
 // someHolds evaluates some with its count.
 func someHolds(v any, rows *audience.Rows, now int64) bool {
-	n := len(matchingRows(v, rows, now))
+	return enoughRows(len(matchingRows(v, rows, now)), rows)
+}
+
+// enoughRows reports whether a number of matching rows satisfies the count of a some.
+func enoughRows(n int, rows *audience.Rows) bool {
 	if rows.Count == nil {
 		return n >= 1
 	}
-	return holds(float64(n), &audience.Comparison{Operators: rows.Count}, now)
+	return holds(float64(n), &audience.Comparison{Operators: rows.Count}, 0)
 }
 
 // canonicalRows returns the canonical form of the operand of some.

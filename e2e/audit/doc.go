@@ -12,6 +12,6 @@
 // Memory is bounded by one partition's messages, and the work by the square of one key's.
 //
 // The files are named by topic: log_ decodes the input, user_ holds one key's state, condition_ and value_
-// evaluate, edit_ applies rule changes, merge_ applies identity merges, entity_ derives copies and owners, and
-// compare.go compares the results.
+// evaluate, edit_ applies rule changes, merge_ applies identity merges, entity_ derives copies and owners, model_
+// reads the rows of models, and compare.go compares the results.
 package audit

@@ -37,8 +37,9 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 				}
 			}
 			if c, is := c.(*audience.ContextProperty); is {
-				if _, known := previous.read[c.Path]; !known {
-					w.context[c.Path] = max(w.context[c.Path], span)
+				path := f.contextKey(c)
+				if _, known := previous.read[path]; !known {
+					w.context[path] = max(w.context[path], span)
 					w.longest = max(w.longest, span)
 				}
 			}
@@ -46,7 +47,7 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 	}
 	w.until, w.margin = f.at, margin(keep)
 	if len(w.conditions)+len(w.context) > 0 {
-		w.fresh = newRuleSet(nil, f.revision, 0, 0, defs)
+		w.fresh = newRuleSet(nil, f.revision, 0, 0, defs, f.models)
 		w.fresh.level = f.level
 		w.fresh.backfills = f
 		f.plan = w
@@ -107,7 +108,8 @@ func (f *ruleSet) withoutCounted(id string, events list) list {
 // retained, as in [keyAudit.inheritedInTransit].
 func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	looks := f.distinct[id]
-	for _, e := range k.events {
+	for _, live := range k.events {
+		e := f.reread(live)
 		own := len(k.backfilled[id])
 		if e.at > since && e.o > since && matchesAny(looks, e) {
 			k.backfilled[id] = k.backfilled[id].with(e)
@@ -118,7 +120,7 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 		k.markInexact(map[string]bool{id: true})
 	}
 	_, held := looks.(*audience.Held) // it may have been true in the other log for longer, whichever events it matches
-	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || matchesAny(looks, e)) }
+	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || matchesAny(looks, f.reread(e))) }
 	// A duplicate counts if its original is older than the backfill reads.
 	duplicated := slices.ContainsFunc(k.duplicates, elsewhere) || slices.ContainsFunc(*k.stranded, func(e *entry) bool {
 		return elsewhere(e) && slices.ContainsFunc(k.list, func(original *entry) bool {
@@ -128,6 +130,16 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	if _, found := f.remoteLinks[k.key]; found || duplicated || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) {
 		k.markInexact(map[string]bool{id: true})
 	}
+}
+
+// reread returns an entry as the rule set's backfill reads it.
+func (f *ruleSet) reread(e *entry) *entry {
+	if f.models == nil || len(f.models.owners) == 0 {
+		return e
+	}
+	again := *e
+	again.models = f.models
+	return &again
 }
 
 // refusedLink is a public key's attempt to merge a known user into another id. It has the attempt's log time,

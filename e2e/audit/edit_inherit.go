@@ -55,7 +55,7 @@ func (f *ruleSet) inheritances(before *ruleSet) map[string]inheritance {
 func (f *ruleSet) bySignature() map[string][]string {
 	looks := make(map[string][]string)
 	for _, id := range slices.Sorted(maps.Keys(f.distinct)) {
-		if signature := stateSignature(f.distinct[id]); signature != "" {
+		if signature := f.signature(f.distinct[id]); signature != "" {
 			looks[signature] = append(looks[signature], id)
 		}
 	}
@@ -65,7 +65,7 @@ func (f *ruleSet) bySignature() map[string][]string {
 // inheritanceOf finds a condition's predecessors. looks is the result of before.bySignature.
 func (f *ruleSet) inheritanceOf(c audience.Condition, before *ruleSet, looks map[string][]string) inheritance {
 	h := inheritance{doubtful: make(map[string][]string)}
-	for _, other := range looks[stateSignature(c)] {
+	for _, other := range looks[f.signature(c)] {
 		old := before.distinct[other]
 		if held, is := c.(*audience.Held); is {
 			if edit := (heldEdit{before: before, after: f}); edit.onlyAddsNames(held.Of, old.(*audience.Held).Of, true) {
@@ -169,6 +169,15 @@ func (k *keyAudit) hasValue(c audience.Condition, e *entry) bool {
 		return has
 	}
 	return true
+}
+
+// signature is stateSignature with what the condition reads through the ids of events.
+func (f *ruleSet) signature(c audience.Condition) string {
+	signature := stateSignature(c)
+	if signature == "" {
+		return ""
+	}
+	return signature + f.models.readsOf(c).suffix()
 }
 
 // stateSignature identifies a condition's state, apart from its event names. It is empty for a stateless

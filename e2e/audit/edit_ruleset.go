@@ -38,7 +38,10 @@ type ruleSet struct {
 	inherited map[string]inheritance
 	backfills *ruleSet // set if this is the fresh rule set of another's backfill
 
-	// read is the revision since which some definition reads each context path.
+	models   *models
+	unlisted map[audience.Condition]bool // it reads a column through an event that no load has brought
+
+	// read is the revision since which some definition reads each context path; see contextKey.
 	read map[string]uint64
 
 	values values
@@ -48,9 +51,10 @@ type ruleSet struct {
 }
 
 // newRuleSet returns the rule set that follows previous, which is nil for the first.
-func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audience.Versioned) *ruleSet {
+func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audience.Versioned, content *models) *ruleSet {
 	f := &ruleSet{
-		revision: revision, seq: seq, at: at,
+		revision: revision, seq: seq, at: at, models: content,
+		unlisted: make(map[audience.Condition]bool),
 		defs:     make(map[membership.AudienceKey]audience.Versioned, len(defs)),
 		from:     make(map[audience.Condition]uint64),
 		identity: make(map[audience.Condition]string),
@@ -60,7 +64,8 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 		read:     make(map[string]uint64),
 	}
 	f.consents, defs = splitConsents(defs)
-	for _, d := range f.values.lower(lowerCaps(defs)) {
+	defs = slices.DeleteFunc(defs, func(d audience.Versioned) bool { return d.Model != nil })
+	for _, d := range f.values.lower(lowerCaps(defs), content) {
 		if f.defs[d.Audience] = d; d.Cap != nil {
 			f.caps = append(f.caps, d.Definition)
 		}
@@ -76,7 +81,9 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 
 // adopt gives a condition the first revision of an equivalent one in previous, or else this revision.
 func (f *ruleSet) adopt(c audience.Condition, previous *ruleSet) {
-	id := canonical(c) + f.values.identitySuffix(c)
+	reads := f.models.readsOf(c)
+	f.unlisted[c] = reads.unlisted
+	id := canonical(c) + f.values.identitySuffix(c) + reads.suffix()
 	start := f.revision
 	if previous != nil {
 		if kept, known := previous.origin[id]; known {
@@ -85,12 +92,13 @@ func (f *ruleSet) adopt(c audience.Condition, previous *ruleSet) {
 	}
 	f.identity[c], f.origin[id], f.from[c], f.distinct[id] = id, start, start, c
 	if c, is := c.(*audience.ContextProperty); is {
-		f.read[c.Path] = f.revision
+		path := f.contextKey(c)
+		f.read[path] = f.revision
 		if previous == nil {
 			return
 		}
-		if since, known := previous.read[c.Path]; known {
-			f.read[c.Path] = since
+		if since, known := previous.read[path]; known {
+			f.read[path] = since
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestForwardedInParts(t *testing.T) {
 		"set again":  {map[string]bool{inexactTraits: true}, true},
 		"lacks else": {map[string]bool{inexactContext: true}, false},
 	} {
-		k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+		k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 		k.links = []link{{to: "ada", at: 10, rank: 2}, {to: "bob", at: 20, rank: 3}}
 		event := &entry{body: &body{}, o: 15, at: 15}
 		sent := k.join("browser", &linkedHistory{rank: 1, entries: list{update(5), event}, inexact: c.lacks})
@@ -35,7 +35,7 @@ func TestForwardedInParts(t *testing.T) {
 // belongs to ada's owner at its event time or, if it sets no trait, at the time of the guest's merge.
 func TestLateEmptyUpdate(t *testing.T) {
 	for want, traits := range map[membership.UserKey]map[string]any{"bob": {"plan": "pro"}, "cai": {}} {
-		guest, ada := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil)), newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+		guest, ada := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil)), newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 		guest.links = []link{{to: "ada", at: 20, rank: 20}}
 		ada.links = []link{{to: "bob", at: 10, rank: 21}, {to: "cai", at: 20, rank: 22}}
 		sent := guest.apply(step{message: &Message{Seq: 1}, at: 30, body: &body{key: "guest", update: true, traits: traits, timestamp: 5}})
@@ -79,7 +79,7 @@ func TestOptionalBeforeRequired(t *testing.T) {
 // the next link.
 func TestDuplicateTransferred(t *testing.T) {
 	again := &entry{body: &body{}, o: 5, at: 5}
-	k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+	k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 	k.backfilled["cart"] = list{again}
 	if sent := k.applyLink(link{to: "ada", at: 4}, false); len(sent) != 0 {
 		t.Errorf("got %+v until 4, want nothing", sent)
@@ -102,7 +102,7 @@ func TestRuleChangeInTransit(t *testing.T) {
 	earlier := &entry{body: &body{}, o: 0, at: 3_600_000}
 	for revision, want := range map[uint64]bool{1: true, 2: false} {
 		for _, p := range []*linkedHistory{{entries: list{silent}}, {late: silent}, {entries: list{earlier, silent}}} {
-			k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 2, 0, 0, defs))
+			k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 2, 0, 0, defs, nil))
 			k.links = []link{{to: "bob", at: 0, rank: 2}}
 			p.rank, p.rules = 1, &ruleSet{revision: revision}
 			k.join("browser", p)
@@ -121,8 +121,8 @@ func TestLateAcrossAnEdit(t *testing.T) {
 			Match: audience.Match{Call: audience.Track}, Within: audience.Window{Last: last}, Count: []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
 		}}}}
 	}
-	before := newRuleSet(nil, 1, 0, 0, within(1000))
-	after := newRuleSet(before, 2, 0, 0, within(2000))
+	before := newRuleSet(nil, 1, 0, 0, within(1000), nil)
+	after := newRuleSet(before, 2, 0, 0, within(2000), nil)
 	for _, under := range []*ruleSet{before, after} {
 		p := &linkedHistory{rank: 1, late: &entry{body: &body{call: audience.Track}, o: 1, at: 1, revision: under.revision}, rules: under}
 		for i, key := range []membership.UserKey{"browser", "ada"} {
@@ -147,7 +147,7 @@ func TestRestoredInTransit(t *testing.T) {
 	bucket := &audience.Bucket{Percent: 100}
 	defs := []audience.Versioned{{Version: 1, Definition: &audience.Definition{Audience: "all", When: bucket}}}
 	for since, want := range map[uint64]bool{1: true, 3: false} {
-		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 3, 0, 0, defs))
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 3, 0, 0, defs, nil))
 		k.join("browser", &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
 			rules: &ruleSet{revision: 2, origin: map[string]uint64{k.rules.identity[bucket]: since}},
@@ -163,7 +163,7 @@ func TestRestoredInTransit(t *testing.T) {
 func TestWhoseMemberships(t *testing.T) {
 	const minute = 60_000
 	for late, want := range map[int64]bool{0: false, 60 * minute: true} { // too late for a session
-		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 		k.links = []link{{to: "ada", at: 10, rank: 2}}
 		p := &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 5, at: 5}, {body: &body{}, o: 15, at: 15 + late}},
@@ -186,11 +186,11 @@ func TestHoldForIsNew(t *testing.T) {
 	for held, want := range map[audience.Millis]bool{0: false, 1: true} {
 		before := *everyone
 		before.HoldFor = held
-		rules := newRuleSet(nil, 2, 0, 0, []audience.Versioned{{Version: 2, Definition: everyone}})
+		rules := newRuleSet(nil, 2, 0, 0, []audience.Versioned{{Version: 2, Definition: everyone}}, nil)
 		given := func() *linkedHistory {
 			return &linkedHistory{
 				rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
-				rules:      newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: &before}}),
+				rules:      newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: &before}}, nil),
 				lifecycles: map[membership.AudienceKey]*lifecycle{"all": {truth: true, trueSince: 1}},
 			}
 		}
@@ -224,9 +224,9 @@ func TestDeletedInTransit(t *testing.T) {
 		{Version: 1, Definition: &audience.Definition{Audience: "waits", When: &audience.Bucket{Percent: 100}, HoldFor: minute}},
 	}
 	for _, between := range [][]audience.Versioned{defs, nil} {
-		first := newRuleSet(nil, 1, 0, 0, defs)
-		second := newRuleSet(first, 2, 0, 0, between)
-		guest, ada := newKeyAudit("guest", &Config{}, second), newKeyAudit("ada", &Config{}, newRuleSet(second, 3, 0, 0, defs))
+		first := newRuleSet(nil, 1, 0, 0, defs, nil)
+		second := newRuleSet(first, 2, 0, 0, between, nil)
+		guest, ada := newKeyAudit("guest", &Config{}, second), newKeyAudit("ada", &Config{}, newRuleSet(second, 3, 0, 0, defs, nil))
 		guest.now, ada.now = 2*minute, 2*minute
 		guest.links = []link{{to: "ada", at: 10, rank: 2}}
 		sent := guest.join("browser", &linkedHistory{
@@ -250,7 +250,7 @@ func TestDeletedInTransit(t *testing.T) {
 func TestUncertainMembership(t *testing.T) {
 	cart := &audience.Definition{Audience: "cart", When: &audience.Bucket{Percent: 100}}
 	for _, doubtful := range []bool{false, true} {
-		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, []audience.Versioned{{Version: 1, Definition: cart}}))
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, []audience.Versioned{{Version: 1, Definition: cart}}, nil))
 		k.join("browser", &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
 			lifecycles: map[membership.AudienceKey]*lifecycle{"cart": {member: true, uncertain: doubtful}},
@@ -268,7 +268,7 @@ func TestUncertainMembership(t *testing.T) {
 // retained, so that it may include dropped events.
 func TestSessionReachesBack(t *testing.T) {
 	const minute, late = 60_000, 1600
-	k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+	k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 	k.insert(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a session
 	k.insert(&entry{body: &body{}, o: late * minute, at: late * minute})
 	k.now = late * minute
@@ -290,7 +290,7 @@ func TestSessionReachesBack(t *testing.T) {
 // TestSessionInThreeParts has a key forward one session to three others. The middle part is optional, because
 // the engine retains only a session's start and end.
 func TestSessionInThreeParts(t *testing.T) {
-	k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+	k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 	var visit list
 	for i, user := range []membership.UserKey{"ada", "bob", "cai"} {
 		at := int64(10 * (i + 1))
@@ -320,7 +320,7 @@ func TestSequenceNeedsItsSession(t *testing.T) {
 		d := &audience.Definition{Audience: "bought", When: &audience.Sequence{
 			Steps: []audience.Step{{Match: audience.Match{Call: audience.Track}}}, Within: c.within, Lasts: c.lasts,
 		}}
-		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}, nil))
 		k.markInexact(map[string]bool{inexactSessions: true})
 		if k.dependsOnInexact(d) == c.sure {
 			t.Errorf("%s: certain %t, want %t", c.name, !c.sure, c.sure)
@@ -349,7 +349,7 @@ func TestLogThatIsBehind(t *testing.T) {
 		d := &audience.Definition{Audience: "all", Cooldown: c.cooldown, When: &audience.Count{
 			Match: audience.Match{Call: audience.Track}, Within: c.within, Count: []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
 		}}
-		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}, nil))
 		k.now = now
 		left := &lifecycle{member: true}
 		left.leave(d, c.ahead)
@@ -375,7 +375,7 @@ func TestOverriddenUpdateAfterLink(t *testing.T) {
 		"verified":                   {plan, true, false, 0},
 		"verified, behind untrusted": {plan, true, true, 1},
 	} {
-		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: everyone}}))
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: everyone}}, nil))
 		k.reset(list{
 			{body: &body{update: true, traits: plan}, o: 1, at: 1, untrustedMerge: c.byPage},
 			{body: &body{update: true, traits: c.traits, public: true, verified: c.verified}, o: 3, at: 3},

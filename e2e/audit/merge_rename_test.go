@@ -11,7 +11,7 @@ import (
 func TestRenameLeavesIgnoredUpdate(t *testing.T) {
 	everyone := &audience.Definition{Audience: "all", When: &audience.Bucket{Percent: 100}}
 	for trait, want := range map[string]bool{"plan": false, "age": true} {
-		k := newKeyAudit("old", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: everyone}}))
+		k := newKeyAudit("old", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: everyone}}, nil))
 		k.apply(step{message: &Message{Seq: 1}, at: 1, body: &body{
 			key: "old", userID: "old", update: true, traits: map[string]any{"plan": "pro"}, timestamp: 1,
 		}})

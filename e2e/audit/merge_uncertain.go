@@ -283,7 +283,7 @@ func (k *keyAudit) inheritedInTransit(p *linkedHistory) map[string]bool {
 			continue
 		}
 		_, kept := p.rules.distinct[id] // it inherits only from narrower conditions, and if it has no state of its own
-		for _, other := range looks[stateSignature(c)] {
+		for _, other := range looks[k.rules.signature(c)] {
 			old := p.rules.distinct[other]
 			if takes, _ := canInherit(c, old); takes && onlyAddsNames(c, old) && (!kept || !onlyAddsNames(old, c)) {
 				out[id] = true
@@ -328,6 +328,8 @@ func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 			out = out || c.Within.Session && k.inexact[inexactSessions]
 		case *audience.Sequence:
 			out = out || (c.Lasts == 0 || c.Within.Session) && k.inexact[inexactSessions]
+		case *audience.ModelRows:
+			out = out || k.valueUncertain(k.rules.values.idOf(c))
 		case *audience.Formula:
 			out = out || k.valueUncertain(&c.Value)
 		case *audience.AttributeRef:

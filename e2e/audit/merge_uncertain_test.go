@@ -19,7 +19,7 @@ func TestCountedSessionAfterBridging(t *testing.T) {
 		"within a day": {2 * hour, false},
 		"after a day":  {30 * hour, true},
 	} {
-		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil, nil))
 		var seq uint64
 		send := func(o, at int64) {
 			seq++
@@ -65,7 +65,7 @@ func TestLateBackfillOfAKeyThatWasEmptyAtTheChange(t *testing.T) {
 	const changeSeq, eventSeq = 1, 3
 	for backfillSeq, want := range map[uint64]bool{eventSeq - 1: false, eventSeq + 1: true} {
 		tl := newTimeline(&Config{}, nil, map[uint64][]audience.Versioned{0: defs[:1]})
-		change := newRuleSet(tl.ruleSets[0], 1, changeSeq, 10, defs)
+		change := newRuleSet(tl.ruleSets[0], 1, changeSeq, 10, defs, nil)
 		change.planBackfill(tl.ruleSets[0], 0, defs)
 		tl.ruleSets = append(tl.ruleSets, change)
 		tl.late["ann"] = []lateBackfill{{seq: backfillSeq, at: 20, revision: 1}}

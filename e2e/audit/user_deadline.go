@@ -60,6 +60,8 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 		if at, noted := k.changedAt[k.rules.identity[c]]; noted {
 			consider(at + int64(c.Within))
 		}
+	case *audience.ModelRows:
+		k.dateInstants(k.currentRows(c, readsAll), overRows(c), consider)
 	case *audience.AttributeRef:
 		k.dateInstants(k.attribute(c.Path), &c.Comparison, consider)
 	case *audience.ContextProperty:

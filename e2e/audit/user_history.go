@@ -31,7 +31,8 @@ type entry struct {
 	consent  string       // the trait, if the entry is only the value of a consent
 	consentValue
 
-	oldZones bool // it was matched at level 22
+	oldZones bool    // it was matched at level 22
+	models   *models // of the revision under which it was read
 }
 
 // compare orders entries by event time, then by log position.

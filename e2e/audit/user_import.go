@@ -77,6 +77,7 @@ func (k *keyAudit) importEvents(s step) {
 			if _, listed := m.of.distinct[id]; lacking && listed && outlastsSessions(c) {
 				k.backfilled[id] = k.backfilled[id].with(&entry{
 					body: event, o: event.timestamp, at: event.timestamp, partition: math.MaxInt, oldZones: !k.level().HasCurrentZones(),
+					models: k.rules.models,
 				})
 			}
 		}

@@ -87,7 +87,7 @@ func (a *lifecycle) addEnrollment(other *enrollment, d *audience.Definition) {
 func (k *keyAudit) goalsOf(e *entry) goals {
 	out := make(goals)
 	for _, d := range k.rules.defs {
-		if d.Goal != nil && !e.update && matches(e, &d.Goal.Match) {
+		if d.Goal != nil && !e.update && matches(e, &d.Goal.Match) && !k.rules.models.readsUnlisted(d.Goal) {
 			out[d.Measurement()] = list{e}
 		}
 	}

@@ -211,7 +211,7 @@ func (k *keyAudit) apply(s step) []transfer {
 	e := &entry{
 		body: s.body, o: eventTime(s.body.timestamp, s.at, s.message.Time/1_000_000), at: s.at,
 		partition: k.partition, seq: s.message.Seq, revision: k.rules.revision, declared: k.rules.consents,
-		oldZones: !k.level().HasCurrentZones(),
+		oldZones: !k.level().HasCurrentZones(), models: k.rules.models,
 	}
 	e = e.withoutUntrustedGrants()
 	if o := e.origin; o != nil { // its sender has checked the messageId, and corrected the time
@@ -373,6 +373,10 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.applied++
 	k.place(rules.at, rules.seq)
 	k.position.Order = max(k.position.Order, rules.firstOrder)
+	if rules.isNews() {
+		k.takeNews(rules)
+		return
+	}
 	k.noteInput(membership.CauseRuleChanged)
 	if rules.level != k.rules.level {
 		k.noteExpected(rules)
@@ -429,7 +433,7 @@ func (k *keyAudit) revise(before *ruleSet) {
 			all[key] = d
 		}
 	}
-	if k.wait != nil && before.level == k.rules.level {
+	if k.wait != nil && before.level == k.rules.level && !k.rules.followsAsLoad() {
 		k.wait.note(cause{word: membership.CauseRuleChanged})
 	}
 	for _, key := range evaluationOrder(all) {

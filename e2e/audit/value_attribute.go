@@ -30,7 +30,9 @@ type values struct {
 	holders    map[*audience.Value]*audience.Definition // the paused audience of each source
 	sources    map[audience.Condition]*audience.Value   // by that audience's condition
 	formulas   map[*audience.Value]cel.Program
-	trusted    map[*audience.Value]*audience.Value // each value as a field with trusted_only reads it
+	trusted    map[*audience.Value]*audience.Value     // each value as a field with trusted_only reads it
+	ids        map[*audience.ModelRows]*audience.Value // see idOf
+	models     *models
 }
 
 // reading says whose messages a value reads.
@@ -43,18 +45,18 @@ const (
 )
 
 // lower returns the audiences among defs, and a paused one for each source of a value.
-func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
+func (vs *values) lower(defs []audience.Versioned, content *models) []audience.Versioned {
 	*vs = values{
 		attributes: make(map[string]*audience.Value), holders: make(map[*audience.Value]*audience.Definition),
 		sources: make(map[audience.Condition]*audience.Value), formulas: make(map[*audience.Value]cel.Program),
-		trusted: make(map[*audience.Value]*audience.Value),
+		trusted: make(map[*audience.Value]*audience.Value), ids: make(map[*audience.ModelRows]*audience.Value), models: content,
 	}
 	var out []audience.Versioned
 	add := func(d *audience.Definition, field string, v *audience.Value) {
 		switch v.Of.(type) {
 		case nil:
 			vs.formulas[v] = parseFormula(v.Formula)
-		case *audience.AttributeRef:
+		case *audience.AttributeRef, *audience.ModelRows:
 		default:
 			key := membership.AudienceKey(fmt.Sprintf("~%s.%s", d.Audience, field))
 			holder := &audience.Definition{Audience: key, When: conditionFor(v), Status: audience.Paused, Backfill: d.Backfill}
@@ -68,11 +70,17 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 		for _, named := range v.Named() {
 			addAll(d, name+"."+named.Name, named.Value)
 		}
+		if rows, is := v.Of.(*audience.ModelRows); is {
+			add(d, name+".id", vs.idOf(rows))
+		}
 	}
 	for _, d := range defs {
 		walk(d.When, func(c audience.Condition) {
-			if c, is := c.(*audience.Formula); is {
+			switch c := c.(type) {
+			case *audience.Formula:
 				addAll(d.Definition, fmt.Sprint(len(out)), &c.Value)
+			case *audience.ModelRows:
+				add(d.Definition, fmt.Sprint(len(out)), vs.idOf(c))
 			}
 		})
 		if v, is := d.When.(*audience.Value); is {
@@ -84,7 +92,7 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 	}
 	var addTrusted func(d *audience.Definition, name string, v *audience.Value)
 	addTrusted = func(d *audience.Definition, name string, v *audience.Value) {
-		variant := trustedValue(v)
+		variant := restrictedValue(v, isTrusted)
 		vs.trusted[v] = variant
 		add(d, name, variant)
 		for _, input := range vs.inputs(v) {
@@ -103,8 +111,11 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 	return out
 }
 
-// inputs lists the attributes that a value names, and its own named values.
+// inputs lists the attributes that a value names, and its own named values or id.
 func (vs *values) inputs(v *audience.Value) []audience.NamedValue {
+	if rows, is := v.Of.(*audience.ModelRows); is {
+		return []audience.NamedValue{{Name: "id", Value: vs.idOf(rows)}}
+	}
 	if ref, is := v.Of.(*audience.AttributeRef); is {
 		return []audience.NamedValue{{Name: ref.Path, Value: vs.attributes[ref.Path]}}
 	}
@@ -210,6 +221,8 @@ func (k *keyAudit) yield(v *audience.Value, reads reading) any {
 		return k.selectRows(k.latestContext(of), of.Operators)
 	case *audience.SessionProperty:
 		return k.yieldSession(of)
+	case *audience.ModelRows:
+		return k.yieldRows(of, reads)
 	}
 	panic(fmt.Sprintf("audit: unknown value %T", v.Of))
 }

@@ -7,12 +7,15 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// A field with trusted_only is rewritten as an ordinary value whose matches have these paths in
-// their where. No definition can spell them.
+// A field with trusted_only, and an id that only servers can give, are rewritten as ordinary values whose matches have
+// these paths in their where. No definition can spell them.
 const (
 	isTrusted = "..trusted"
+	isServers = "..a server's"
 	anyCall   = "..any call"
 )
+
+func isMarker(path string) bool { return path == isTrusted || path == isServers || path == anyCall }
 
 func requires(m *audience.Match, path string) bool {
 	return slices.ContainsFunc(m.Where, func(w audience.Comparison) bool { return w.Path == path })
@@ -23,11 +26,11 @@ func requiring(m audience.Match, path string) audience.Match {
 	return m
 }
 
-// trustedValue returns a value that reads only trusted events.
-func trustedValue(v *audience.Value) *audience.Value {
+// restrictedValue returns a value that reads only the events of a marker, isTrusted or isServers.
+func restrictedValue(v *audience.Value, marker string) *audience.Value {
 	restrict := func(m *audience.Match, since **audience.Match) {
-		if *m = requiring(*m, isTrusted); *since != nil {
-			begins := requiring(**since, isTrusted)
+		if *m = requiring(*m, marker); *since != nil {
+			begins := requiring(**since, marker)
 			*since = &begins
 		}
 	}
@@ -43,7 +46,7 @@ func trustedValue(v *audience.Value) *audience.Value {
 		out.Of = &c
 	case *audience.ContextProperty:
 		out.Of = &audience.Aggregate{
-			Kind: audience.Last, Property: "context." + of.Path, Match: requiring(requiring(audience.Match{}, isTrusted), anyCall),
+			Kind: audience.Last, Property: "context." + of.Path, Match: requiring(requiring(audience.Match{}, marker), anyCall),
 			Within: audience.Window{Lifetime: true}, Operators: of.Operators, IgnoreCase: of.IgnoreCase,
 		}
 	}

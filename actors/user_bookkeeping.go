@@ -35,7 +35,8 @@ func (a *userActor) countPresence(in *rules.Input) {
 
 // recordApplied follows a step that was neither skipped nor rejected. It publishes what bypasses the machine.
 func (a *userActor) recordApplied(in *rules.Input, out *session.Output) {
-	if in.Kind == rules.RulesInput && len(a.trail.known) > 0 {
+	edited := in.Kind == rules.RulesInput && !in.Rules.IsLoad() // loads would soon displace all saved states
+	if edited && len(a.trail.known) > 0 {
 		a.saveToTrail(in.At, in.Seq+1) // a backfill may have used messages from before the trail
 	}
 	a.reportInexact(in.At)

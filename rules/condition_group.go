@@ -346,6 +346,9 @@ func (c *compiler) groupRows(key, property string) *groupRows {
 	if list := c.rs.paths.addRowsOfID(key, property); list != nil {
 		return &groupRows{list: list, key: idMember, value: property[len(key)+1:]}
 	}
+	if list := c.rs.paths.addRowsOfID(property, key); list != nil {
+		return &groupRows{list: list, key: key[len(property)+1:], value: idMember}
+	}
 	end := 0
 	for at := 0; at < min(len(key), len(property)) && key[at] == property[at]; at++ {
 		if key[at] == '.' {

@@ -120,9 +120,12 @@ func (rs *RuleSet) AsLoad(revision uint64, news bool, before model.Tables) *Rule
 	return &with
 }
 
+// IsLoad reports whether the rule set's revision is a load.
+func (rs *RuleSet) IsLoad() bool { return rs.load != nil }
+
 // IsLoadAfter reports whether the rule set is a load that directly follows another.
 func (rs *RuleSet) IsLoadAfter(from *RuleSet) bool {
-	return rs.load != nil && rs.revision == from.revision+1
+	return rs.IsLoad() && rs.revision == from.revision+1
 }
 
 // IsNewsAfter reports whether the change from another rule set can fire a trigger. A log that skips a revision may get

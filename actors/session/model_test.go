@@ -129,6 +129,7 @@ func TestAnEventReadsItsRow(t *testing.T) {
 		{`{sum: products.price, of: A, per: products.product_id.brand}`, cart, `[{"key":"Zed","value":2},{"key":"Acme","value":1}]`},
 		{`{sum: product_ids.price, of: A, per: product_ids.brand}`, `{"product_ids":[7,8]}`, `[{"key":"Zed","value":20},{"key":"Acme","value":10}]`},
 		{`{min: product_ids.price, of: A, per: product_ids}`, `{"product_ids":[7,8]}`, `[{"key":"8","value":20},{"key":"7","value":10}]`},
+		{`{distinct: product_ids, of: A, per: product_ids.brand}`, `{"product_ids":[7,8,9]}`, `[{"key":"Acme","value":1},{"key":"Zed","value":1}]`},
 		{`{min: product_id.price, of: A, per: product_id}`, `{"product_id":8}`, `[{"key":"8","value":20}]`},
 		{`{context: product.id.brand}`, `{},"context":{"product":{"id":8}}`, `"Zed"`},
 	} {

@@ -215,7 +215,8 @@ func (d *Definition) OutOfScope(at Place, from string) Diagnostic {
 	kind, name := SplitKey(d.Audience)
 	return Diagnostic{
 		Place: at, Message: fmt.Sprintf("%s %q has scope %s, and cannot be used in scope %s", kind, name, ScopeName(d.Scope), ScopeName(from)),
-		Remedy: "give both definitions the same scope, or copy the result to a trait (" + accountsGuide + ")",
+		Remedy: "give both definitions the same scope, or copy the result to a trait (" + accountsGuide + "); " +
+			"to read a table, load it as a model (" + modelsGuide + ")",
 	}
 }
 

@@ -1,6 +1,7 @@
 package audience
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,9 @@ import (
 
 // accountsGuide says how an account's state reaches its users.
 const accountsGuide = "docs/accounts.md#reach-an-accounts-users"
+
+// modelsGuide says how rules read a table.
+const modelsGuide = "docs/catalog.md"
 
 // JudgeEntityPaths returns the warnings of [Judge] about a definition's paths that begin with the name of an entity
 // among others. It serves definitions that are not applied together.
@@ -44,7 +48,8 @@ func (l *linter) entityTrait(d *Definition, at Place, path string) {
 	if e == nil || testsSend(d.Tests, "traits", e.Name) {
 		return
 	}
-	remedy := fmt.Sprintf("copy the value to a trait of the %s (%s)", ScopeName(d.Scope), accountsGuide)
+	remedy := fmt.Sprintf("load the table as a model and write {model: %s, id: {trait: ...}, where: {%s: ...}} (%s), or copy the value to a trait of the %s (%s)",
+		e.Name, rest, modelsGuide, ScopeName(d.Scope), accountsGuide)
 	if d.Scope == e.Name {
 		remedy = "write " + rest
 	}
@@ -57,7 +62,8 @@ func (l *linter) entityProperty(d *Definition, at Place, path string) {
 	if e == nil || strings.HasPrefix(e.ID, e.Name+".") || testsSend(d.Tests, "properties", e.Name) {
 		return
 	}
-	remedy := fmt.Sprintf("send the value with the event, or copy it to a trait (%s)", accountsGuide)
+	remedy := fmt.Sprintf("load the table as a model and read it through its id, as in %s.%s (%s), or send the value with the event",
+		cmp.Or(e.ID, e.Name+"_id"), rest, modelsGuide)
 	if d.Scope == e.Name {
 		remedy = fmt.Sprintf("write a condition of its own, {trait: %s, ...}", rest)
 	}

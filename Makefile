@@ -343,7 +343,7 @@ growth: ## follow docs/scale.md under traffic, with an upgrade from 0.7.0; needs
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
-databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guide to accounts
+databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guides to accounts and the catalog
 	$(TEST) ./internal/source ./internal/source/drivers/snowflake -- -tags databases
 	$(TEST) ./internal/source/traitsync -- -tags databases -run 'Postgres|LockedTable|StoredConnection' -bench Postgres -benchtime 1x
 	$(TEST) ./e2e/accounts -- -tags databases

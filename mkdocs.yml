@@ -94,6 +94,7 @@ nav:
   - Audiences:
       - docs/audiences.md
       - docs/identity.md
+      - docs/catalog.md
       - docs/accounts.md
       - docs/changes.md
   - Messages:

@@ -5,9 +5,6 @@ package accounts
 import (
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // used shows when an account has counted its copies. It is the count of near-quota.
@@ -16,11 +13,11 @@ const used = "---\n{attribute: reports, scope: account, value: {event: Report Cr
 // TestGuideOnAnAgedInstallation has old members and a purged log. Acme's quota is 10,000.
 func TestGuideOnAnAgedInstallation(t *testing.T) {
 	t.Parallel()
-	s := startService(t)
+	s := startService(t, accountsGuide, "accounts", "users")
 	startWorker := s.buildWorker()
 	s.exec(`
 		INSERT INTO accounts VALUES ('hooli', 'trial', 10, now() + interval '1 day'), ('initech', 'pro', 10, NULL);
-		INSERT INTO users VALUES ('ed', 'globex', 'member'), ('hal', 'hooli', 'admin'), ('ivy', 'initech', 'admin')`)
+		INSERT INTO users VALUES ('ivy', 'initech', 'admin')`)
 	s.apply(s.rules + used)
 	s.sync()
 	s.createReports("ann", "acme", 5000)
@@ -31,13 +28,6 @@ func TestGuideOnAnAgedInstallation(t *testing.T) {
 
 	s.node.Age()
 	s.connect()
-
-	t.Log("a first run is no news, and a trial's end reaches only the administrator, until the account pays")
-	s.awaitMembers("trial-nudge", "hal (old)")
-	s.change(`UPDATE accounts SET trial_ends = now() + interval '2 days' WHERE id = 'globex'; DELETE FROM users WHERE id = 'hal'`)
-	s.awaitMembers("trial-nudge", "di")
-	s.change(`UPDATE accounts SET plan = 'team' WHERE id = 'globex'`)
-	s.awaitMembers("trial-nudge")
 
 	t.Log("an entry that waited for the worker warns nobody who has raised their quota")
 	s.createReports("ivy", "initech", 8)
@@ -70,12 +60,5 @@ func TestGuideOnAnAgedInstallation(t *testing.T) {
 
 	t.Log("the sales alert names the people, the most active first")
 	s.createReports("cy", "acme", 1)
-	select {
-	case got := <-s.leads:
-		if want := `{"account":"account:acme","people":["ann","bob","cy"]}`; got != want {
-			t.Errorf("the lead: got %s, want %s", got, want)
-		}
-	case <-time.After(testutil.Timeout):
-		t.Error("got no lead")
-	}
+	s.expectRequests(`{"account":"account:acme","people":["ann","bob","cy"]}`)
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -32,9 +33,12 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 )
 
-const guide = "../../docs/accounts.md"
+const (
+	accountsGuide = "../../docs/accounts.md"
+	catalogGuide  = "../../docs/catalog.md"
+)
 
-// service is the guide's database, node and CRM.
+// service is a guide's database, node and receiver.
 type service struct {
 	t        *testing.T
 	node     *testnode.Node
@@ -42,12 +46,13 @@ type service struct {
 	client   *usher.Client
 	database string
 	rules    string      // the guide's files
-	leads    chan string // the bodies that the CRM has received
+	syncs    []string    // their syncs
+	leads    chan string // the bodies that the receiver has got
 }
 
-func startService(t *testing.T) *service {
+func startService(t *testing.T, guide string, syncs ...string) *service {
 	t.Helper()
-	s := &service{t: t, database: testdb.Postgres(t), leads: make(chan string, 16)}
+	s := &service{t: t, database: testdb.Postgres(t), syncs: syncs, leads: make(chan string, 16)}
 	s.exec(program.CodeBlocks(t, guide, "sql")[0])
 	crm := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -63,7 +68,7 @@ func startService(t *testing.T) *service {
 	var config node.Config
 	config.Server.Listen = testnet.FreeAddress(t)
 	testutil.Must(t, nodeconfig.Options{
-		SyncConnections:         []string{"app=APP_DATABASE_URL"},
+		SyncConnections:         []string{"app=APP_DATABASE_URL", "shop=SHOP_DATABASE_URL"},
 		DestinationAllowPrivate: []string{crm.Listener.Addr().String()},
 		Env:                     func(string) (string, bool) { return s.database, true },
 	}.Apply(&config))
@@ -98,13 +103,13 @@ func (s *service) apply(text string) {
 	testutil.Must(s.t, err)
 }
 
-// sync runs both syncs, instead of waiting for their schedule.
+// sync runs the syncs, instead of waiting for their schedule.
 func (s *service) sync() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), testutil.Timeout)
 	defer cancel()
 	stored := syncs.NewService(s.node.Conn(), syncs.Config{})
-	for _, name := range []string{"accounts", "users"} {
+	for _, name := range s.syncs {
 		ticket, err := stored.Request(ctx, control.Actor{}, name, syncs.RunOptions{})
 		testutil.Must(s.t, err)
 		run, err := stored.Await(ctx, ticket)
@@ -157,6 +162,24 @@ func (s *service) awaitMembers(audience usher.AudienceKey, want ...string) {
 	})
 }
 
+// expectRequests checks the next bodies that the receiver gets, in any order. want is sorted.
+func (s *service) expectRequests(want ...string) {
+	s.t.Helper()
+	var got []string
+	for range want {
+		select {
+		case body := <-s.leads:
+			got = append(got, body)
+		case <-time.After(testutil.Timeout):
+			s.t.Fatalf("got the requests %q, want %q", got, want)
+		}
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		s.t.Errorf("got the requests %q, want %q", got, want)
+	}
+}
+
 // awaitValue waits until a key has a trait or an attribute with a value.
 func (s *service) awaitValue(key usher.UserKey, name string, want any) {
 	s.t.Helper()
@@ -185,7 +208,7 @@ func (s *service) buildWorker() (start func()) {
 	s.t.Helper()
 	dir := s.t.TempDir()
 	source, binary := filepath.Join(dir, "main.go"), filepath.Join(dir, "worker")
-	text := strings.ReplaceAll(program.CodeBlocks(s.t, guide, "go")[0], "nats://127.0.0.1:4222", s.url)
+	text := strings.ReplaceAll(program.CodeBlocks(s.t, accountsGuide, "go")[0], "nats://127.0.0.1:4222", s.url)
 	testutil.Must(s.t, os.WriteFile(source, []byte(text), 0o600))
 	if out, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
 		s.t.Fatalf("the guide's worker: %v\n%s", err, out)

@@ -34,7 +34,7 @@ func compile(t *testing.T, text string) (*rules.RuleSet, []*audience.Definition)
 	}
 	set, err := rules.Compile(1, versioned)
 	testutil.Must(t, err)
-	return set.WithForgetAnonymous(30 * Day).WithForgetBlank(short), defs
+	return set.WithRows(nil).WithForgetAnonymous(30 * Day).WithForgetBlank(short), defs
 }
 
 // keeperCases are definitions with the descriptions of their keepers. A visitor who sends A, and then B, meets each.

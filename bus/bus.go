@@ -49,6 +49,7 @@ type Bus struct {
 	overwriting sync.Mutex
 	copies      copyEraser
 	takeover    logform.Cache
+	heldRows    heldRows
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps

@@ -83,12 +83,16 @@ type Conn struct {
 	// definitions holds those of the revision read last, by digest. They are immutable, so loading
 	// the next revision reads only the new ones.
 	definitions atomic.Value
-	limiters    limiters
-	pacedScans  atomic.Int64 // that are running
-	yielding    atomic.Int32 // local copies that wait for takeovers
-	searches    atomic.Int64 // the logs that any of its buses is searching for erased keys
-	mu          sync.Mutex
-	pulls       map[*pull]struct{} // reset after a reconnect
+
+	compiledEdit compiledEdit
+	tables       tableCache
+
+	limiters   limiters
+	pacedScans atomic.Int64 // that are running
+	yielding   atomic.Int32 // local copies that wait for takeovers
+	searches   atomic.Int64 // the logs that any of its buses is searching for erased keys
+	mu         sync.Mutex
+	pulls      map[*pull]struct{} // reset after a reconnect
 }
 
 // Connect connects to NATS. Its errors include a remedy, except [nats.ErrAuthorization]: only the caller

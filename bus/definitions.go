@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -27,8 +28,8 @@ type ApplyOptions struct {
 	PruneMissing bool
 	// DryRun reports the change without storing it.
 	DryRun bool
-	// On, if set, is the revision that the change is based on. If another revision is active, nothing changes
-	// and the error wraps [ErrConflict].
+	// On, if set, is the revision that the change is based on. If another edit has followed it, nothing changes
+	// and the error wraps [ErrConflict]. The load of a model is no edit.
 	On *uint64
 }
 
@@ -52,7 +53,8 @@ type Change struct {
 	// earlier revision ends. Revision itself becomes active only after that.
 	Ahead bool
 
-	planned *plan // set by a dry run
+	planned *plan  // set by a dry run
+	loads   uint64 // between Revision and its last edit
 }
 
 // plan is a revision that has compiled and is ready to be stored.
@@ -108,24 +110,29 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 	})
 }
 
-// Make stores the change that a dry run returned. If the active revision has changed since, nothing is stored
-// and the error wraps [ErrConflict].
+// Make stores the change that a dry run returned. If another edit has been stored since, nothing is stored
+// and the error wraps [ErrConflict]. After loads, the change gets a later revision than planned.
 func (d *Definitions) Make(ctx context.Context, change Change) (Change, error) {
-	head, err := d.headForChange(ctx, &change.Revision)
-	if err != nil {
-		return Change{}, err
+	for range applyAttemptsMax {
+		head, err := d.headForChange(ctx, &change.Revision)
+		if err != nil {
+			return Change{}, err
+		}
+		if change.planned == nil { // an empty change
+			return change, nil
+		}
+		if change, err = d.renumber(ctx, change, head.revision); err != nil {
+			return Change{}, err
+		}
+		stored, err := d.publish(ctx, head, change.planned)
+		if err != nil {
+			return Change{}, err
+		}
+		if stored {
+			return d.stored(ctx, change), nil
+		}
 	}
-	if change.planned == nil { // an empty change
-		return change, nil
-	}
-	stored, err := d.publish(ctx, head, change.planned)
-	if err != nil {
-		return Change{}, err
-	}
-	if !stored {
-		return Change{}, fmt.Errorf("revision %d has different content: %w", change.planned.next.Revision, ErrConflict)
-	}
-	return d.stored(ctx, change), nil
+	return Change{}, fmt.Errorf("%w, %d times: retry", ErrConflict, applyAttemptsMax)
 }
 
 // stored returns a dry run's change as it is once its plan is stored.
@@ -135,18 +142,20 @@ func (d *Definitions) stored(ctx context.Context, change Change) Change {
 		change.Ahead = err == nil && next == interim.next.Revision // after an error, callers merely wait longer
 	}
 	change.Revision, change.planned = change.planned.next.Revision, nil
+	change.loads = 0
 	return change
 }
 
-// headForChange is head with the checks for a change: the active revision must be *on, unless on is nil, and
+// headForChange is head with the checks for a change: only loads may have followed *on, unless on is nil, and
 // the evaluation version must be this build's.
 func (d *Definitions) headForChange(ctx context.Context, on *uint64) (headState, error) {
 	head, err := d.head(ctx)
+	if err == nil && on != nil {
+		err = d.checkBase(ctx, *on, head.revision)
+	}
 	switch {
 	case err != nil:
 		return headState{}, err
-	case on != nil && *on != head.revision:
-		return headState{}, fmt.Errorf("revision %d came after %d: %w", head.revision, *on, ErrConflict)
 	case head.evaluation != 0 && head.evaluation < rules.EvaluationVersion:
 		return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use the build that the nodes run, or upgrade the nodes first (docs/upgrade.md)",
 			head.evaluation, rules.EvaluationVersion, ErrEvaluation)
@@ -160,7 +169,7 @@ func (d *Definitions) Delete(ctx context.Context, keys ...membership.AudienceKey
 	return d.remove(ctx, ApplyOptions{}, keys)
 }
 
-// DeleteOn is Delete based on a given revision. If another revision is active, nothing changes and the error
+// DeleteOn is Delete based on a given revision. If another edit has followed it, nothing changes and the error
 // wraps [ErrConflict].
 func (d *Definitions) DeleteOn(ctx context.Context, revision uint64, keys ...membership.AudienceKey) (Change, error) {
 	return d.remove(ctx, ApplyOptions{On: &revision}, keys)
@@ -210,7 +219,7 @@ func (d *Definitions) Since(ctx context.Context, revision uint64) (Change, error
 		return Change{}, err
 	}
 	change := difference(before, now)
-	change.Revision = now.Revision
+	change.basedOn(&now)
 	return change, nil
 }
 
@@ -243,15 +252,14 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 		}
 		next := set.manifest(now.Revision + 1)
 		change := difference(now, next)
-		change.Revision = now.Revision
+		change.basedOn(&now)
 		if change.Empty() {
 			return change, nil
 		}
-		if err := set.check(next); err != nil {
+		if err := set.checkAfter(next, &now, defs); err != nil {
 			return change, err
 		}
-		change.planned = &plan{next: next, docs: set.changed(), set: set}
-		if err := d.planStop(ctx, &change, &now, newDefinitionSet(now, defs), set); err != nil {
+		if err := d.planChange(ctx, &change, &now, defs, set); err != nil {
 			return Change{}, err
 		}
 		if opts.DryRun {
@@ -268,6 +276,13 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 	return Change{}, fmt.Errorf("%w, %d times: retry", ErrConflict, applyAttemptsMax)
 }
 
+// planChange gives a change its plan: to store a set after the newest revision, which has the definitions defs.
+func (d *Definitions) planChange(ctx context.Context, c *Change, newest *Manifest, defs []*audience.Definition, set *definitionSet) error {
+	c.planned = &plan{next: set.manifest(newest.Revision + 1), docs: set.changed(), set: set}
+	c.planned.next.previous = newest.edit
+	return d.planStop(ctx, c, newest, newDefinitionSet(*newest, defs), set)
+}
+
 // definitionSet is a revision being edited.
 type definitionSet struct {
 	entries map[membership.AudienceKey]ManifestEntry
@@ -279,6 +294,7 @@ type definitionSet struct {
 	forgetAnonymous audience.Millis
 	forgetBlank     audience.Millis
 	channels        []rules.Channel
+	models          []model.Stored // of the revision that it was made from
 }
 
 func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
@@ -292,6 +308,7 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 		forgetAnonymous: m.ForgetAnonymous,
 		forgetBlank:     m.ForgetBlank,
 		channels:        m.Channels,
+		models:          m.Models,
 	}
 	for i, e := range m.Audiences {
 		s.entries[e.Key], s.defs[e.Key] = e, defs[i]
@@ -327,6 +344,27 @@ func (s *definitionSet) check(m Manifest) error {
 	return err
 }
 
+// checkAfter is check for an edit of a revision with some definitions. It also refuses to take a model or an id path
+// away from a definition that reads through it.
+func (s *definitionSet) checkAfter(m Manifest, before *Manifest, defs []*audience.Definition) error {
+	to, err := s.compile(m)
+	if err != nil {
+		return err
+	}
+	changesModel := slices.ContainsFunc(before.Models, func(stored model.Stored) bool {
+		was, _ := before.entry(audience.ModelKey(stored.Name))
+		return s.entries[was.Key] != was
+	})
+	if !changesModel {
+		return nil
+	}
+	from, err := newDefinitionSet(*before, defs).compile(*before)
+	if err != nil {
+		return err
+	}
+	return rules.CheckModelEdit(from, to)
+}
+
 func (s *definitionSet) compile(m Manifest) (*rules.RuleSet, error) {
 	versioned := make([]audience.Versioned, len(m.Audiences))
 	defs := make([]*audience.Definition, len(m.Audiences))
@@ -354,6 +392,10 @@ func (s *definitionSet) manifest(revision uint64) Manifest {
 	m.Audiences = slices.SortedFunc(maps.Values(s.entries), func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
 	m.PlaceholderIDs, m.Channels = s.placeholders, s.channels
 	m.ForgetAnonymous, m.ForgetBlank = s.forgetAnonymous, s.forgetBlank
+	for _, name := range m.namesOf(audience.KindModel) {
+		stored, _ := findModel(s.models, name)
+		m.Models = append(m.Models, stored)
+	}
 	m.Digest = digestOf(&m)
 	return m
 }
@@ -426,10 +468,11 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // The retention of anonymous visitors is a part of each revision, so that partitions change
 // it at a position of their logs. Revision 0 has the installation's initial value.
 
-// Configure returns a rule set with the revision's settings: its placeholder ids, its channels, its
-// retentions of anonymous visitors and the evaluation version that stored it. The set must have been compiled at
-// the revision's [Manifest.Level].
+// Configure returns a rule set with the revision's settings: its models' columns, its placeholder ids, its
+// channels, its retentions of anonymous visitors and the evaluation version that stored it. The set must have been
+// compiled at the revision's [Manifest.Level]. To evaluate, it also needs [Definitions.Bind].
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
+	set = set.WithColumns(m.columns()) // first, because it may compile again
 	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil).WithStoredBy(m.Evaluation)
 	return set.WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
 }

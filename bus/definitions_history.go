@@ -50,16 +50,16 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 	if before == 0 || before > head.revision {
 		before = head.revision + 1
 	}
-	later, err := d.manifest(ctx, before-1)
+	later, err := d.lastEditManifest(ctx, before-1)
 	if err == nil && later.Interim != nil {
-		later, err = d.manifest(ctx, before-2)
+		later, err = d.manifest(ctx, later.previousEdit())
 	}
 	if err != nil {
 		return nil, err
 	}
 	out := &Versions{Audience: key, Versions: []Version{}}
 	for began := time.Now(); later.Revision > 0 && len(out.Versions) < limit && time.Since(began) < versionSearchMax; {
-		earlier, err := d.manifestsBelow(ctx, later.Revision)
+		earlier, err := d.editsBefore(ctx, &later)
 		if err != nil {
 			return nil, err
 		}
@@ -87,24 +87,25 @@ type Deletion struct {
 	At         time.Time
 }
 
-// deletionRevisionsMax bounds the revisions that [Definitions.RecentDeletions] searches.
-const deletionRevisionsMax = 128
+// deletionEditsMax bounds the edits that [Definitions.RecentDeletions] searches.
+const deletionEditsMax = 128
 
-// RecentDeletions returns the definitions that the last revisions up to one have deleted, latest first. It searches
-// fewer revisions if they are slow to read.
+// RecentDeletions returns the definitions that the last edits up to a revision have deleted, latest first. It searches
+// fewer edits if they are slow to read.
 func (d *Definitions) RecentDeletions(ctx context.Context, revision uint64) ([]Deletion, error) {
-	later, err := d.manifest(ctx, revision)
+	later, err := d.lastEditManifest(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
 	var found []Deletion
 	var entries []ManifestEntry
-	oldest := revision - min(revision, deletionRevisionsMax)
-	for began := time.Now(); later.Revision > oldest && time.Since(began) < versionSearchMax; {
-		batch, err := d.manifestsBelow(ctx, later.Revision)
+	searched := 0
+	for began := time.Now(); later.Revision > 0 && searched < deletionEditsMax && time.Since(began) < versionSearchMax; {
+		batch, err := d.editsBefore(ctx, &later)
 		if err != nil {
 			return nil, err
 		}
+		searched += len(batch)
 		for _, earlier := range batch {
 			for _, e := range earlier.Audiences {
 				if _, kept := later.entry(e.Key); !kept {
@@ -125,32 +126,43 @@ func (d *Definitions) RecentDeletions(ctx context.Context, revision uint64) ([]D
 	return found, nil
 }
 
-// manifestsBelow reads a batch of the revisions before one, latest first, without interim ones. The last may
-// be revision 0.
+// editsBefore reads one or more of the edits that precede another, latest first. The last may be revision 0.
+func (d *Definitions) editsBefore(ctx context.Context, edit *Manifest) ([]Manifest, error) {
+	if edit.previous == 0 {
+		return d.manifestsBelow(ctx, edit.Revision)
+	}
+	m, err := d.manifest(ctx, edit.previous) // its neighbors are probably loads too
+	return []Manifest{m}, err
+}
+
+// manifestsBelow reads a batch of the revisions before one, latest first, without loads and interim revisions.
+// The last may be revision 0.
 func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Manifest, error) {
 	count := int(min(manifestsAtOnce, revision))
 	all, err := parallel.Map(count, count, func(i int) (Manifest, error) { return d.manifest(ctx, revision-1-uint64(i)) })
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil }), nil
+	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil || m.isLoad() }), nil
 }
 
 // UnchangedSince returns the first revision from which all, up to m, have a definition as m has it. It searches no
 // further back than floor.
 func (d *Definitions) UnchangedSince(ctx context.Context, m *Manifest, key membership.AudienceKey, floor uint64) (uint64, error) {
 	wanted, _ := m.entry(key)
-	since := m.Revision
-	for ; since > floor; since-- {
-		earlier, err := d.manifest(ctx, since-1)
+	for later := m; ; {
+		if later.LastEdit() <= floor {
+			return min(floor, m.Revision), nil
+		}
+		earlier, err := d.manifest(ctx, later.previousEdit())
 		if err != nil {
 			return 0, err
 		}
 		if found, _ := earlier.entry(key); found != wanted {
-			break
+			return later.LastEdit(), nil
 		}
+		later = &earlier
 	}
-	return since, nil
 }
 
 func (m *Manifest) entry(key membership.AudienceKey) (ManifestEntry, bool) {
@@ -242,17 +254,16 @@ type Edit struct {
 	At time.Time
 }
 
-// Edits calls visit for each revision after the given one, in order, with the versions that
-// the revision added.
+// Edits calls visit for each edit after a revision, in order, with the versions that the edit added.
 func (d *Definitions) Edits(ctx context.Context, after uint64, visit func(revision uint64, edits []Edit)) error {
-	newest, err := d.Newest(ctx)
+	newest, err := d.LastEdit(ctx)
 	if err != nil || newest <= after {
 		return err
 	}
 	before, err := d.manifest(ctx, after)
 	for err == nil && before.Revision < newest {
 		var some []Manifest
-		some, err = d.manifestsBelow(ctx, min(before.Revision+manifestsAtOnce, newest)+1)
+		some, err = d.editsAfter(ctx, &before, newest)
 		for _, m := range slices.Backward(some) {
 			if m.Revision <= before.Revision {
 				continue
@@ -267,6 +278,20 @@ func (d *Definitions) Edits(ctx context.Context, after uint64, visit func(revisi
 		}
 	}
 	return err
+}
+
+// editsAfter reads a batch of revisions that includes the next edit after one, latest first. It does not read beyond
+// newest, which is a later edit.
+func (d *Definitions) editsAfter(ctx context.Context, m *Manifest, newest uint64) ([]Manifest, error) {
+	first := m.Revision + 1
+	if len(m.Models) > 0 { // loads may follow
+		next, err := d.NextEdit(ctx, m.Revision)
+		if err != nil {
+			return nil, err
+		}
+		first = max(first, next)
+	}
+	return d.manifestsBelow(ctx, min(first+manifestsAtOnce, newest+1))
 }
 
 // Carried returns the fields that a version carries. It returns none if this build cannot

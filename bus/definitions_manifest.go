@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/logform"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -29,8 +30,8 @@ type Manifest struct {
 	// Evaluation is the revision's level: see [Manifest.Level]. Up to 22, it is the evaluation version of the
 	// build that wrote it.
 	Evaluation int `json:"evaluation"`
-	// Digest is the SHA-256 of everything that affects evaluation, so equal sets of definitions have equal
-	// digests.
+	// Digest is the SHA-256 of everything that affects evaluation, except the models' rows. So equal sets of
+	// definitions have equal digests.
 	Digest    string          `json:"digest"`
 	Audiences []ManifestEntry `json:"audiences,omitempty"` // by key
 	// PlaceholderIDs replace the default list, unless they are nil: see [Manifest.Placeholders].
@@ -41,11 +42,17 @@ type Manifest struct {
 	ForgetBlank audience.Millis `json:"forgetBlank,omitempty"`
 	// Channels lists what steps need of the stored channels, by name.
 	Channels []rules.Channel `json:"channels,omitempty"`
+	// Models has an entry for each declared model, by name. [Definitions.Rows] reads its rows.
+	Models []model.Stored `json:"models,omitempty"`
 	// Interim is set if the revision only activates a pause or deletion ahead of pending edits.
 	Interim *Interim `json:"interim,omitempty"`
 
 	storedAt int64              // when it was stored, Unix milliseconds
 	sessions rules.OpenSessions // at that time
+
+	edit     uint64 // of a load: see [Manifest.LastEdit]; 0 for an edit
+	news     bool   // of a load
+	previous uint64 // the edit before the last edit, if loads lie between them; otherwise 0
 }
 
 // StoredAt returns when the revision was stored, by the servers' clock.
@@ -86,6 +93,11 @@ type manifestRecord struct {
 	Then json.RawMessage `json:"then,omitempty"`
 	// Sessions bounds the revision's backfill.
 	Sessions rules.OpenSessions `json:"sessions,omitzero"`
+	// Previous is the edit before this one, if loads lie between them.
+	Previous uint64 `json:"previous,omitempty"`
+	// Edit is set in the record of a load, which leaves the definitions, settings and columns to that revision's.
+	Edit uint64 `json:"edit,omitempty"`
+	News bool   `json:"news,omitempty"`
 }
 
 // partMax is how many audiences one record lists.
@@ -118,6 +130,9 @@ func digestOf(m *Manifest) string {
 	}
 	for _, c := range m.Channels {
 		fmt.Fprintf(h, "channel %q %q %q %q\n", c.Name, c.Address, c.Consent, c.Region)
+	}
+	for _, stored := range m.Models {
+		fmt.Fprintf(h, "model %q %q\n", stored.Name, stored.Columns)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
@@ -276,7 +291,7 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 
 // encode returns the plan's record and its JSON, and adds the records that it refers to to content.
 func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, []byte, error) {
-	record := &manifestRecord{Manifest: p.next, Then: then, Sessions: p.next.sessions}
+	record := &manifestRecord{Manifest: p.next, Then: then, Sessions: p.next.sessions, Previous: p.next.previous}
 	for digest, doc := range p.docs {
 		content[docKey+digest] = doc.Canonical()
 	}
@@ -320,21 +335,34 @@ func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool
 	return false, fmt.Errorf("store %s: %w", key, errors.Join(err, err2))
 }
 
-// manifest reads a revision; 0 is the one before the first.
-func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, error) {
-	if revision == 0 {
-		return d.initialManifest(ctx)
-	}
+// readRecord reads the record of a revision above 0.
+func (d *Definitions) readRecord(ctx context.Context, revision uint64) (*manifestRecord, error) {
 	m, err := d.get(ctx, revisionKey+strconv.FormatUint(revision, 10))
 	if err == nil && m == nil {
 		err = ErrNoRevision
 	}
 	if err != nil {
-		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
+		return nil, fmt.Errorf("revision %d: %w", revision, err)
 	}
 	var r manifestRecord
 	if err := json.Unmarshal(m.Data, &r); err != nil {
-		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
+		return nil, fmt.Errorf("revision %d: %w", revision, err)
+	}
+	r.storedAt = m.Time.UnixMilli()
+	return &r, nil
+}
+
+// manifest reads a revision; 0 is the one before the first.
+func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, error) {
+	if revision == 0 {
+		return d.initialManifest(ctx)
+	}
+	r, err := d.readRecord(ctx, revision)
+	if err != nil {
+		return Manifest{}, err
+	}
+	if r.Edit > 0 {
+		return d.joinLoad(ctx, r)
 	}
 	parts, err := d.getContent(ctx, partKey, r.Parts)
 	if err != nil {
@@ -353,7 +381,7 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	if _, err := placeholdersOf(r.PlaceholderIDs); err != nil {
 		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	r.storedAt, r.sessions = m.Time.UnixMilli(), r.Sessions
+	r.sessions, r.previous = r.Sessions, r.Previous
 	return r.Manifest, nil
 }
 

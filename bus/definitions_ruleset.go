@@ -58,7 +58,7 @@ func (s *ruleSetCache) slot(key ruleSetKey) *ruleSetSlot {
 	return slot
 }
 
-// read returns a revision, compiled once for all callers, and its manifest.
+// read returns a revision, compiled and bound once for all callers, and its manifest.
 func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int) (*rules.RuleSet, *Manifest, error) {
 	slot := s.slot(ruleSetKey{revision, evaluation})
 	slot.loading.Lock()
@@ -66,11 +66,7 @@ func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int
 	if slot.compiled != nil {
 		return slot.compiled, slot.manifest, nil
 	}
-	m, defs, err := s.defs.Revision(ctx, revision)
-	if err != nil {
-		return nil, nil, err
-	}
-	set, err := compileManifest(&m, defs, evaluation)
+	m, set, err := s.defs.boundRuleSet(ctx, revision, evaluation)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -169,6 +165,7 @@ func (w *revisionWatch) report(ctx context.Context, revision uint64) {
 	if revision > w.reported && ctx.Err() == nil {
 		w.reported = revision
 		w.each(partition.RevisionAvailable{Revision: revision})
+		w.bus.holdRows(revision)
 		w.bus.repairPlaceholders(revision)
 		w.bus.start(func() { w.bus.sets.defs.syncVisibility(w.bus.ctx) })
 	}
@@ -183,13 +180,13 @@ func (d *Definitions) Compiled(ctx context.Context, revision uint64) (*rules.Rul
 	return set, m.StoredAt(), nil
 }
 
-// RuleSet returns a revision's manifest and rule set.
+// RuleSet returns a revision's manifest and rule set. It reads no rows: to evaluate, use [Definitions.BoundRuleSet].
 func (d *Definitions) RuleSet(ctx context.Context, revision uint64) (Manifest, *rules.RuleSet, error) {
-	m, defs, err := d.Revision(ctx, revision)
+	m, err := d.manifest(ctx, revision)
 	if err != nil {
 		return Manifest{}, nil, err
 	}
-	set, err := compileManifest(&m, defs, rules.EvaluationVersion)
+	set, err := d.compile(ctx, &m, rules.EvaluationVersion)
 	return m, set, err
 }
 
@@ -217,7 +214,7 @@ func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (
 	return m.Configure(set), nil
 }
 
-// ReadRuleSet reads and compiles a revision. All partitions share the result.
+// ReadRuleSet reads and compiles a revision, and binds its rows. All partitions share the result.
 func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
 	var in partition.RuleSetRead
 	b.retryInBackground("read a rule set", func(ctx context.Context) (err error) {

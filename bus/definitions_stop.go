@@ -222,7 +222,8 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 	if removed, err := d.removeRecreated(ctx, set, all, &st.next); err != nil || !removed {
 		return nil, err
 	}
-	m := set.manifest(newest.Revision + 1)
+	m := set.manifest(newest.Revision + 1) // with the rows of base
+	m.previous = newest.edit
 	if m.Interim = (&Interim{Follows: base.Revision, Pending: base.Revision + 1}); base.Interim != nil {
 		m.Interim.Pending = base.Interim.Pending
 	}
@@ -281,7 +282,8 @@ func (d *Definitions) removeRecreated(ctx context.Context, set *definitionSet, a
 	for _, m := range all {
 		recreated := slices.DeleteFunc(difference(all[0], m).Removed, func(e ManifestEntry) bool {
 			_, back := next.entry(e.Key)
-			return !back || set.defs[e.Key] == nil
+			def := set.defs[e.Key]
+			return !back || def == nil || def.Model != nil // a model's rows come with each revision
 		})
 		if m.Interim != nil || len(recreated) == 0 {
 			continue

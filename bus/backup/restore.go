@@ -109,6 +109,9 @@ func (r *restorer) load(ctx context.Context) error {
 		if err := r.conn.Restoration().PauseTriggers(ctx, r.file.Manifest.Ended); err != nil {
 			return err
 		}
+		if err := r.conn.Restoration().MarkModels(ctx); err != nil {
+			return err
+		}
 	}
 	if err := r.conn.Restoration().DiscardLocalCopies(ctx); err != nil {
 		return err

@@ -390,10 +390,10 @@ pictures: test-binary bin/installed/web bin/installed/chromium ## regenerate the
 	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
 
 .PHONY: zones
-zones: ## give the unreleased level IANA's newest time zones; needs Python
+zones: ## write the time zones that IANA has changed since the last release, if any; needs Python
 	rm -rf bin/tzdata
 	python3 -m pip download --quiet --no-deps --only-binary :all: --dest bin/tzdata tzdata
-	$(GO) run ./internal/ops/zoneupdate rules/audience/zoneinfo.zip bin/tzdata/*.whl rules/audience/zoneinfo_23.zip
+	$(GO) run ./internal/ops/zoneupdate bin/tzdata/*.whl $(addprefix rules/audience/,zoneinfo_24.zip zoneinfo_23.zip zoneinfo.zip)
 
 .PHONY: crawlers
 crawlers: ## update the list of crawlers; needs Python

@@ -20,7 +20,8 @@ import (
 //go:embed zoneinfo.zip
 var zoneinfo string
 
-// zoneinfo23 has the zones that differ in release 2026f, for level 23. `make zones` writes it.
+// zoneinfo23 has the zones that differ in release 2026f, for level 23 and later. It is released, so it
+// never changes.
 //
 //go:embed zoneinfo_23.zip
 var zoneinfo23 string

@@ -61,13 +61,13 @@ func TestZonesLoad(t *testing.T) {
 
 func TestZonesFollowTheLevel(t *testing.T) {
 	noon := time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
-	var z Zones // one cache serves both levels
-	for name, want := range map[string][2]int{
-		"America/Vancouver": {4, 5}, "Canada/Pacific": {4, 5}, "America/Edmonton": {5, 6}, "America/Havana": {7, 8},
-		"Africa/Casablanca": {13, 12}, "Europe/Paris": {13, 13},
+	var z Zones // one cache serves all levels
+	for name, want := range map[string][3]int{
+		"America/Vancouver": {4, 5, 5}, "Canada/Pacific": {4, 5, 5}, "America/Edmonton": {5, 6, 6},
+		"America/Havana": {7, 8, 8}, "Africa/Casablanca": {13, 12, 12}, "Europe/Paris": {13, 13, 13},
 	} {
-		var got [2]int
-		for i, at := range []level.Level{level.Base, level.Newest} {
+		var got [3]int
+		for i, at := range []level.Level{level.Base, level.Previous, level.Newest} {
 			z.Level = at
 			got[i] = noon.In(z.Find(name)).Hour()
 		}
@@ -77,10 +77,17 @@ func TestZonesFollowTheLevel(t *testing.T) {
 	}
 }
 
-// Nodes of 0.8.0 have this file, and must decide alike.
+// Nodes of 0.8.0 have the first file, and those of 0.9.0 both. This build must decide as they do.
 func TestReleasedZonesAreUnchanged(t *testing.T) {
-	const want = 0xa2a3757e
-	if got := crc32.ChecksumIEEE([]byte(zoneinfo)); got != want {
-		t.Errorf("checksum of zoneinfo.zip: got %#x, want %#x", got, uint32(want))
+	for _, file := range []struct {
+		name, content string
+		want          uint32
+	}{
+		{"zoneinfo.zip", zoneinfo, 0xa2a3757e},
+		{"zoneinfo_23.zip", zoneinfo23, 0xa9c1ddac},
+	} {
+		if got := crc32.ChecksumIEEE([]byte(file.content)); got != file.want {
+			t.Errorf("checksum of %s: got %#x, want %#x", file.name, got, file.want)
+		}
 	}
 }

@@ -1,9 +1,10 @@
-// Command zoneupdate writes the time zones in which a newer IANA release differs from the embedded one.
-// `make zones` runs it.
+// Command zoneupdate writes the time zones in which a newer IANA release differs from the released ones. If none
+// differs, it writes nothing. `make zones` runs it.
 //
-//	zoneupdate BASE.zip TZDATA.whl UPDATE.zip
+//	zoneupdate TZDATA.whl UPDATE.zip RELEASED.zip...
 //
-// The wheel is Python's tzdata package, which has IANA's data without a distribution's patches.
+// Give the released archives with the newest first. The wheel is Python's tzdata package, which has IANA's data
+// without a distribution's patches.
 package main
 
 import (
@@ -18,32 +19,39 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 4 {
-		fmt.Fprintln(os.Stderr, "usage: zoneupdate BASE.zip TZDATA.whl UPDATE.zip")
+	if len(os.Args) < 4 {
+		fmt.Fprintln(os.Stderr, "usage: zoneupdate TZDATA.whl UPDATE.zip RELEASED.zip...")
 		os.Exit(2)
 	}
-	if err := run(os.Args[1], os.Args[2], os.Args[3]); err != nil {
+	if err := run(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
 		fmt.Fprintln(os.Stderr, "zoneupdate:", err)
 		os.Exit(1)
 	}
 }
 
-func run(basePath, wheelPath, updatePath string) error {
-	base, err := zip.OpenReader(basePath)
+func run(wheelPath, updatePath string, releasedPaths []string) error {
+	wheel, err := readArchive(wheelPath)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = base.Close() }() // it was only read
-	wheel, err := zip.OpenReader(wheelPath)
-	if err != nil {
-		return err
+	var released []fs.FS
+	for _, path := range releasedPaths {
+		archive, err := readArchive(path)
+		if err != nil {
+			return err
+		}
+		released = append(released, archive)
 	}
-	defer func() { _ = wheel.Close() }() // it was only read
 
 	var out bytes.Buffer
 	update := zip.NewWriter(&out)
-	if err := addChanged(update, base, wheel); err != nil {
+	changed, err := addChanged(update, released, wheel)
+	if err != nil {
 		return err
+	}
+	if changed == 0 {
+		fmt.Println("no zone differs; nothing was written")
+		return nil
 	}
 	if err := update.Close(); err != nil {
 		return err
@@ -51,33 +59,56 @@ func run(basePath, wheelPath, updatePath string) error {
 	return os.WriteFile(updatePath, out.Bytes(), 0o644)
 }
 
+func readArchive(path string) (fs.FS, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return archive, nil
+}
+
 // addChanged adds the wheel's new and changed zones to update, and prints its release and their names.
-func addChanged(update *zip.Writer, base, wheel fs.FS) error {
+func addChanged(update *zip.Writer, released []fs.FS, wheel fs.FS) (changed int, err error) {
 	source, err := fs.ReadFile(wheel, "tzdata/zoneinfo/tzdata.zi")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	version, _, _ := strings.Cut(string(source), "\n")
 	fmt.Println(version)
 	names, err := fs.ReadFile(wheel, "tzdata/zones")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for _, name := range slices.Sorted(strings.FieldsSeq(string(names))) {
 		zone, data, err := load(wheel, "tzdata/zoneinfo/"+name)
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return 0, fmt.Errorf("%s: %w", name, err)
 		}
-		if old, _, err := load(base, name); err == nil && sameOffsets(old, zone) {
+		if old := findZone(released, name); old != nil && sameOffsets(old, zone) {
 			continue
 		}
 		fmt.Println(name)
 		file, err := update.CreateHeader(&zip.FileHeader{Name: name})
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if _, err := file.Write(data); err != nil {
-			return err
+			return 0, err
+		}
+		changed++
+	}
+	return changed, nil
+}
+
+// findZone returns a zone from the first archive that has it, or nil.
+func findZone(archives []fs.FS, name string) *time.Location {
+	for _, archive := range archives {
+		if zone, _, err := load(archive, name); err == nil {
+			return zone
 		}
 	}
 	return nil

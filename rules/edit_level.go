@@ -18,17 +18,22 @@ import (
 // zoneShiftMax is the most by which a correction moves a zone's clock.
 const zoneShiftMax audience.Millis = 60 * 60 * 1000
 
-// findCorrected adds the conditions and decisions whose stored results may differ at the new level. A gate that
+// findCorrected adds the conditions and decisions whose stored results may differ at the new level. Only the gates
+// that open between the two levels count: a change from 23 to 24 does not correct level 23's zones again. A gate that
 // only changes how messages are applied needs nothing here.
 func (diff *ruleDiff) findCorrected() {
-	to := diff.to
-	if diff.from.level == to.level {
+	from, to := diff.from, diff.to
+	movesZones := from.level.HasCurrentZones() != to.level.HasCurrentZones()
+	readsConstants := from.level.ReadsConstantAttributes() != to.level.ReadsConstantAttributes()
+	if !movesZones && !readsConstants {
 		return
 	}
 	corrected := make([]bool, len(to.conds))
 	for i := range to.conds {
 		cond := &to.conds[i]
-		if !cond.hasZone() && !slices.Contains(to.constantDates, condIndex(i)) {
+		byZone := movesZones && cond.hasZone()
+		byConstant := readsConstants && slices.Contains(to.constantDates, condIndex(i))
+		if !byZone && !byConstant {
 			continue
 		}
 		corrected[i] = true
@@ -42,10 +47,10 @@ func (diff *ruleDiff) findCorrected() {
 		}
 	}
 	isCorrected := func(c condIndex) bool { return corrected[c] }
-	isDaily := func(d decisionIndex) bool { return to.decisions[d].day != nil }
+	hasMovedDay := func(d decisionIndex) bool { return movesZones && to.decisions[d].day != nil }
 	for i := range to.decisions {
 		d, dec := decisionIndex(i), &to.decisions[i]
-		if slices.ContainsFunc(dec.leaves, isCorrected) || isDaily(d) || slices.ContainsFunc(dec.caps, isDaily) {
+		if slices.ContainsFunc(dec.leaves, isCorrected) || hasMovedDay(d) || slices.ContainsFunc(dec.caps, hasMovedDay) {
 			diff.reevaluate = append(diff.reevaluate, d)
 		}
 	}

@@ -26,8 +26,14 @@ const (
 // newLevelScript starts a user at level 22, with an audience a. The line "rules final" raises the level.
 func newLevelScript(t *testing.T, when string) *script {
 	t.Helper()
+	return newScriptFrom(t, level.Base, when)
+}
+
+// newScriptFrom is newLevelScript for a user who starts at another level.
+func newScriptFrom(t *testing.T, first level.Level, when string) *script {
+	t.Helper()
 	sc := &script{t: t, sets: map[string]*rules.RuleSet{}, ev: rules.NewEvaluator()}
-	for name, at := range map[string]level.Level{"": level.Base, "final": level.Newest} {
+	for name, at := range map[string]level.Level{"": first, "final": level.Newest} {
 		defs, err := rules.Parse("rules.yaml", []byte("audience: a\nwhen: "+when))
 		if err != nil {
 			t.Fatal(err)
@@ -169,5 +175,37 @@ func TestFinalizingRewritesOnlyAffectedUsers(t *testing.T) {
 	sc := newLevelScript(t, hasCart)
 	if scope := rules.ScopeOf(sc.set, sc.sets["final"]); !scope.Dormant {
 		t.Errorf("without a zone: got %+v, want a change that needs no scan", scope)
+	}
+}
+
+func TestFinalizingFromLevel23RepeatsNoCorrection(t *testing.T) {
+	t.Parallel()
+	whens := []string{beforeSale + saleAttribute}
+	for _, c := range correctedClockCases() {
+		whens = append(whens, c.when)
+	}
+	for _, when := range whens {
+		sc := newScriptFrom(t, level.Previous, when)
+		if scope := rules.ScopeOf(sc.set, sc.sets["final"]); scope.Decisions != 0 || !scope.Dormant {
+			t.Errorf("%s: got %+v, want a change that decides nothing again", when, scope)
+		}
+	}
+}
+
+func TestFinalizingDuringAScheduleAnnouncesOnce(t *testing.T) {
+	t.Parallel()
+	const announcement = hasCart + onceOnly + `
+schedule: {start: 2027-01-01T03:00, end: 2027-01-02, announce: true}
+enter_during: {hour: {gte: 9, lt: 21}}`
+	const want = "09:00 entered a deadline; 00:00 exited a rule_changed"
+	for _, timeline := range []string{
+		"1h track Cart; 60h tick",
+		"1h track Cart; 2h rules final; 60h tick",  // before the start
+		"1h track Cart; 5h rules final; 60h tick",  // while the entry waits for its hours
+		"1h track Cart; 10h rules final; 60h tick", // after the entry
+	} {
+		if got := newScriptFrom(t, level.Previous, announcement).runIn2027(timeline); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", timeline, got, want)
+		}
 	}
 }

@@ -21,7 +21,21 @@ func (cfg *Config) levelOf(revision uint64) level.Level {
 // level returns the level of the key's active revision.
 func (k *keyAudit) level() level.Level { return cmp.Or(k.rules.level, level.Newest) }
 
-// noteExpected notes, before a change of level, the audiences in which the key expects a transition.
+// noteCorrections prepares for the corrections of the gates that open with the next revision. A change of level that
+// opens none of them is judged as any edit is.
+func (k *keyAudit) noteCorrections(next *ruleSet) {
+	from, to := k.level(), cmp.Or(next.level, level.Newest)
+	movesZones := from.HasCurrentZones() != to.HasCurrentZones()
+	readsConstants := from.ReadsConstantAttributes() != to.ReadsConstantAttributes()
+	if movesZones || readsConstants {
+		k.noteExpected(next)
+	}
+	if movesZones {
+		k.markMovedPeriods()
+	}
+}
+
+// noteExpected notes, before a correction, the audiences in which the key expects a transition.
 func (k *keyAudit) noteExpected(next *ruleSet) {
 	k.input.expected = make(map[membership.AudienceKey]bool)
 	for _, key := range k.rules.order {

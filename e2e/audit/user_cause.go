@@ -21,7 +21,7 @@ const oldEvent membership.Cause = "old"
 type attribution struct {
 	cause  membership.Cause
 	before map[membership.AudienceKey]int
-	// expected has the audiences whose waits keep their cause. It is nil unless the level changes.
+	// expected has the audiences whose waits keep their cause. It is nil unless a new level corrects results.
 	expected map[membership.AudienceKey]bool
 }
 

@@ -378,10 +378,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 		return
 	}
 	k.noteInput(membership.CauseRuleChanged)
-	if rules.level != k.rules.level {
-		k.noteExpected(rules)
-		k.markMovedPeriods()
-	}
+	k.noteCorrections(rules)
 	before, left := k.rules, k.collectInherited(rules)
 	k.changedAt = k.changesUnder(rules)
 	traitsBefore := k.history

@@ -42,6 +42,11 @@ func (l Level) KeepsOwnedEntitiesEmpty() bool { return l >= 23 }
 // HasModels reports whether an installation may have models, the shared tables that rules read.
 func (l Level) HasModels() bool { return l >= 24 }
 
+// AwaitsCorrections reports whether finalizing an installation at this level can make stored users enter or exit.
+func (l Level) AwaitsCorrections() bool {
+	return !l.HasCurrentZones() || !l.ReadsConstantAttributes()
+}
+
 // Pending returns what `usher finalize` changes for an installation at this level.
 func (l Level) Pending() []string {
 	var changes []string

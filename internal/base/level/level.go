@@ -28,8 +28,9 @@ const (
 // Of returns the level of a revision whose manifest has the given evaluation.
 func Of(evaluation int) Level { return min(max(Level(evaluation), Base), Newest) }
 
-// ErrNotFinalized is wrapped by the refusal of something that nodes of the previous release cannot read.
-var ErrNotFinalized = errors.New("run `usher finalize` once all nodes are upgraded")
+// ErrNotFinalized is wrapped by the refusal of something that nodes of an older release cannot read. It names the
+// new build, because an older one finds nothing to finalize at its own highest level.
+var ErrNotFinalized = errors.New("run `usher finalize` with the new build once all nodes are upgraded")
 
 // Refuse returns the error for a new word or setting whose gate is closed. The error names the level that opens the
 // gate. For example: at.Refuse(level.Level.HasTiming, "send_during").

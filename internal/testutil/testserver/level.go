@@ -1,10 +1,12 @@
 package testserver
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -12,6 +14,17 @@ import (
 // finalized. Call it before the first node starts, and before the first definition is stored.
 func KeepBaseLevel(tb testing.TB, nc *nats.Conn) {
 	tb.Helper()
-	_, err := nc.Request("$KV.usher_definitions.head", []byte(`{"revision":0,"evaluation":22}`), testutil.Timeout)
+	storeHead(tb, nc, fmt.Sprintf(`{"revision":0,"evaluation":%d}`, level.Base))
+}
+
+// KeepPreviousLevel is [KeepBaseLevel] for an installation that the last release has created. Test new gates with it.
+func KeepPreviousLevel(tb testing.TB, nc *nats.Conn) {
+	tb.Helper()
+	storeHead(tb, nc, fmt.Sprintf(`{"revision":0,"initial":%d,"evaluation":%[1]d}`, level.Previous))
+}
+
+func storeHead(tb testing.TB, nc *nats.Conn, record string) {
+	tb.Helper()
+	_, err := nc.Request("$KV.usher_definitions.head", []byte(record), testutil.Timeout)
 	testutil.Must(tb, err)
 }

@@ -43,9 +43,9 @@ func (s *Source) Timings(span int64) *Timings {
 
 // Extend returns a revision that is stored at now, with schedules and hours. Some dates are at or just after one of
 // the given instants, which are those of messages. Call it after [Caps.Extend], which would replace an announcement's
-// limit. Under [Source.AcrossLevels] it changes nothing.
+// limit. It changes nothing in a run that begins at a level without those words.
 func (t *Timings) Extend(revision uint64, defs []audience.Versioned, now int64, instants []int64) []audience.Versioned {
-	if t.acrossLevels {
+	if t.acrossLevels && !t.firstLevel.HasTiming() {
 		return defs
 	}
 	out := slices.Clone(defs)

@@ -4,14 +4,16 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// AcrossLevels makes the source draw for a run that begins at the previous release's level: mostly zones that the
-// newest level corrects, and no word that needs that level.
-func (s *Source) AcrossLevels() *Source {
+// AcrossLevels makes the source draw for a run that begins at an older release's level: mostly zones that level 23
+// corrects, and no word that needs a later level than the first.
+func (s *Source) AcrossLevels(first level.Level) *Source {
 	s.acrossLevels = true
+	s.firstLevel = first
 	return s
 }
 
@@ -60,7 +62,7 @@ func (d *generator) someHours() *audience.TimeOfDay {
 
 // constantDates draws an attribute without a source, which is a date soon after start, and an audience that compares it.
 func (s *Source) constantDates(start int64) []*audience.Definition {
-	const name = "sale"
+	const name = "sale_date"
 	date := time.UnixMilli(start + int64(s.IntN(int(6*hour)))).UTC().Format(time.RFC3339)
 	op := pick(s, audience.OpWithinNext, audience.OpWithinLast, audience.OpMoreThanAgo)
 	var when audience.Condition = &audience.AttributeRef{Comparison: compare(name, op, pick(s, 10*minute, hour, 24*hour))}
@@ -69,6 +71,6 @@ func (s *Source) constantDates(start int64) []*audience.Definition {
 	}
 	return []*audience.Definition{
 		{Audience: audience.AttributeKey(name), When: &audience.Value{Formula: "'" + date + "'"}},
-		{Audience: name + "-due", When: when, HoldFor: pick(s, 0, 0, 10*minute)},
+		{Audience: "sale-due", When: when, HoldFor: pick(s, 0, 0, 10*minute)},
 	}
 }

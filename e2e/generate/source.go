@@ -3,14 +3,16 @@ package generate
 import (
 	"math/rand/v2"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // Source draws at random. It is not safe for concurrent use.
 type Source struct {
 	*rand.Rand
-	long         bool // see Long
-	acrossLevels bool // see AcrossLevels
+	long         bool        // see Long
+	acrossLevels bool        // see AcrossLevels
+	firstLevel   level.Level // set with acrossLevels
 }
 
 // New returns the source of a seed. Streams of one seed are independent.

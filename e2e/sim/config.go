@@ -32,8 +32,8 @@ type Config struct {
 	Blank bool
 	// Pages adds many queries, and compares the membership records that they get with the stored ones.
 	Pages bool
-	// Finalize starts at the previous release's level, with audiences whose results it corrects, and finalizes
-	// at a random step.
+	// Finalize starts at an older release's level, with audiences whose results depend on the level, and finalizes
+	// at random steps. The seed selects one of levelPaths.
 	Finalize bool
 	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
@@ -42,7 +42,12 @@ type Config struct {
 }
 
 // hasTiming reports whether the run has schedules. Their sale would leave no visitor blank.
-func (c *Config) hasTiming() bool { return c.Timing || (c.Seed%7 == 0 && !c.Blank) }
+func (c *Config) hasTiming() bool {
+	if c.Finalize {
+		return levelPath(c.Seed)[0].HasTiming()
+	}
+	return c.Timing || (c.Seed%7 == 0 && !c.Blank)
+}
 
 // The random stream of schedules, and for how many milliseconds after its revision a run's date may be.
 const (

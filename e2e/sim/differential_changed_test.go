@@ -61,7 +61,7 @@ when: {any: [{changed: plan, from: {exists: false}, within: 1d}, {changed: timez
 		{level.Newest, `"timezone":"UTC","age":null`, `"plan":"pro"`, 1},
 		{level.Newest, `"timezone":"UTC"`, `"timezone":"Asia/Tokyo"`, 1},
 	} {
-		source, c := generate.New(1, 1), newFinalizedCase(winter)
+		source, c := generate.New(1, 1), newFinalizedCase(level.Base, winter)
 		c.levels[1] = tc.level
 		c.change(source, 1, []audience.Versioned{{Definition: defs[0], Version: 1}})
 		for _, traits := range []string{tc.first, tc.then} {

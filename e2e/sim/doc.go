@@ -39,8 +39,10 @@
 // TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their
 // snapshots.
 //
-// Each seventh seed also has schedules, announcements and enter_during, unless it has blank visitors or begins at the
-// previous level. Beside the auditor, check_timing.go then checks that a sale's start and end cause no live
+// TestFinalize begins at an older release's level, and raises it once or twice. From level 23, it has schedules.
+//
+// Each seventh seed of the other tests also has schedules, announcements and enter_during, unless it has blank
+// visitors. Beside the auditor, check_timing.go then checks that a sale's start and end cause no live
 // transition, and that no key is announced to twice.
 //
 // TestLosses removes a stream's tail and checks the guarantees that remain.

@@ -1,36 +1,66 @@
 package sim
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// winter is 3 January 2027, 00:00 UTC, in Unix milliseconds. The zones of the two levels differ then.
+// winter is 3 January 2027, 00:00 UTC, in Unix milliseconds. The zones of levels 22 and 23 differ then.
 const winter int64 = 1_798_934_400_000
+
+// levelPaths lists the ways in which an installation can reach the newest level.
+func levelPaths() [][]level.Level {
+	return [][]level.Level{
+		{level.Base, level.Newest},
+		{level.Previous, level.Newest},
+		{level.Base, level.Previous, level.Newest},
+	}
+}
+
+// levelPath returns a seed's path. It does not use seed%3 alone, which also selects other features of a run.
+func levelPath(seed uint64) []level.Level {
+	paths := levelPaths()
+	n := uint64(len(paths))
+	return paths[(seed+seed/n)%n]
+}
+
+// finalizedFault names the fault that raises the level.
+func finalizedFault(from, to level.Level) string {
+	return fmt.Sprintf("finalized from %d to %d", from, to)
+}
 
 // finalization is the plan of a run with [Config.Finalize].
 type finalization struct {
-	after     int                  // messages
+	levels    []level.Level        // the newest revision's level, and then those that remain
+	after     []int                // for each remaining level, the number of messages that precede it
 	corrected []audience.Versioned // part of every revision
-	done      bool
 }
 
 // newSource returns a source of definitions or traffic.
 func (w *world) newSource(stream uint64) *generate.Source {
 	source := generate.New(w.cfg.Seed, stream)
 	if w.cfg.Finalize {
-		return source.AcrossLevels()
+		return source.AcrossLevels(levelPath(w.cfg.Seed)[0])
 	}
 	return source
 }
 
-// planFinalization starts the installation at the previous release's level.
+// planFinalization starts the installation at the first level of its path.
 func (w *world) planFinalization() {
 	source := w.newSource(83)
 	w.now = (winter + source.Int64N(24*60*60*1000)) * millisecond
-	w.finalization = &finalization{after: source.IntN(messagesMin), corrected: source.Corrected(w.milli())}
-	w.bus.Levels = map[uint64]level.Level{0: level.Base}
+	f := &finalization{levels: levelPath(w.cfg.Seed)}
+	for range f.levels[1:] {
+		f.after = append(f.after, source.IntN(messagesMin))
+	}
+	slices.Sort(f.after)
+	f.corrected = source.Corrected(w.milli())
+	w.finalization = f
+	w.bus.Levels = map[uint64]level.Level{0: f.levels[0]}
 }
 
 func (w *world) newestRevision() uint64 { return uint64(len(w.bus.Definitions())) }
@@ -45,10 +75,10 @@ func (w *world) inheritLevels(from ...uint64) {
 	}
 }
 
-// finalizeIfDue stores the newest definitions again at the newest level, as `usher finalize` does.
+// finalizeIfDue stores the newest definitions again at the next level, as `usher finalize` does.
 func (w *world) finalizeIfDue() {
 	f := w.finalization
-	if f == nil || f.done || w.produced < f.after {
+	if f == nil || len(f.after) == 0 || w.produced < f.after[0] {
 		return
 	}
 	newest := w.newestRevision()
@@ -58,9 +88,10 @@ func (w *world) finalizeIfDue() {
 	if w.changing() {
 		w.faults["finalized amid a change of rules"]++
 	}
-	f.done = true
-	w.bus.Levels[newest+1] = level.Newest
+	from, to := f.levels[0], f.levels[1]
+	f.levels, f.after = f.levels[1:], f.after[1:]
+	w.bus.Levels[newest+1] = to
 	w.bus.Define(w.bus.Definitions()[newest])
-	w.fault("finalized")
+	w.fault(finalizedFault(from, to))
 	w.scheduleStop()
 }

@@ -25,6 +25,15 @@ var syntax = func() *cel.Env {
 	return env
 }()
 
+// Parse returns the syntax tree of an expression, with its macros expanded, or nil if it has a syntax error.
+func Parse(text string) ast.Expr {
+	parsed, issues := syntax.Parse(text)
+	if issues.Err() != nil {
+		return nil
+	}
+	return parsed.NativeRep().Expr()
+}
+
 // CheckLimits refuses an expression that would be too costly to compile. It leaves syntax errors to the compiler.
 func CheckLimits(text string) error { return measure(text).check() }
 
@@ -38,8 +47,8 @@ func measure(text string) *shape {
 	if brackets <= openMapsMax && len(text) <= 4*freeOperations {
 		return s
 	}
-	if parsed, issues := syntax.Parse(text); issues.Err() == nil {
-		s.levels = s.depth(parsed.NativeRep().Expr(), false)
+	if parsed := Parse(text); parsed != nil {
+		s.levels = s.depth(parsed, false)
 	}
 	return s
 }

@@ -57,7 +57,10 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 			return err
 		}
 	}
-	var err error
+	err := s.checkOneSyncPerModel(ctx, documents, plan)
+	if err != nil {
+		return err
+	}
 	if plan.channels, err = s.Resources(ctx, KindChannel); err != nil {
 		return err
 	}
@@ -97,7 +100,7 @@ func (d *Documents) CheckComplete() error {
 	for i, def := range d.Definitions {
 		known[i] = string(def.Audience)
 	}
-	return cmp.Or(d.checkAudiences(known), d.checkFit(d.Resources, byKey(d.Definitions)))
+	return cmp.Or(d.checkAudiences(known), d.checkSecondSyncs(nil), d.checkFit(d.Resources, byKey(d.Definitions)))
 }
 
 // checkAudiences refuses resources that name a definition which is not known.

@@ -111,7 +111,13 @@ func (s *Service) Recreated(plan *Plan) []Item {
 		if err != nil || kind.RecreationRisk == "" || item.Change != Added {
 			return true
 		}
-		return item.Version == 1 && !slices.ContainsFunc(plan.Resources, func(other Item) bool { return other.Kind == item.Kind && other.Change == Removed })
+		if plan.loadsModel(item) { // the model has the state of its sync
+			return true
+		}
+		replaces := func(other Item) bool {
+			return other.Kind == item.Kind && other.Change == Removed && !plan.loadsModel(other)
+		}
+		return item.Version == 1 && !slices.ContainsFunc(plan.Resources, replaces)
 	})
 }
 

@@ -232,7 +232,7 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 	}
 	for ctx.Err() == nil {
 		record, err := s.next()
-		in.at.line = s.start
+		in.at.line, in.unended = s.start, !s.ended
 		if len(record) != g.width && len(record) == s.usual && extent(record) <= g.width {
 			record = append(record, make([]string, max(0, g.width-len(record)))...)[:g.width]
 		}

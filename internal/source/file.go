@@ -108,6 +108,8 @@ type input struct {
 	unverified bool
 	// at is the place of the next row. A reader sets its line, unless it is one more than the previous.
 	at Place
+	// unended is the [Row.Unended] of the next row.
+	unended bool
 }
 
 // constant is a column with one value for a whole file.
@@ -267,6 +269,7 @@ func (in *input) rows(ctx context.Context, format string, deliver func(Row) erro
 			row.Place = in.at
 			in.at.line++
 		}
+		row.Unended = in.unended
 		return deliver(row)
 	}
 	if in.Sheet != "" && format != formatXLSX {

@@ -167,6 +167,8 @@ func (o *objects) row(line []byte) Row {
 		key = jsonvalue.Unquoted(key)
 	case key.Kind() != '0':
 		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
+	case o.in.OfModel && mayBeLongerNumber(key):
+		key = shortestNumber(key)
 	}
 	return o.assemble(key, name)
 }

@@ -77,8 +77,22 @@ func (c *KeyCheck) Inspect(column string, id []byte) {
 	if column != "" && fault.remedy != "" {
 		remedy = declaration(column, fault.remedy)
 	}
-	c.table.Warn(fmt.Sprintf("%s: the key %q %s; it is used as it stands and may match no user: %s", c.table, key, fault.problem, remedy))
+	match := "user"
+	if c.table.OfModel {
+		match = "event"
+	}
+	c.table.Warn(fmt.Sprintf("%s: the key %q %s; it is used as it stands and may match no %s: %s", c.table, key, fault.problem, match, remedy))
 }
+
+var decimalKey = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][-+]?\d{1,2})?$`)
+
+// mayBeLongerNumber reports whether a key is a number with a fraction or an exponent, such as 7.00 or 1e+06.
+func mayBeLongerNumber(key []byte) bool {
+	return bytes.ContainsAny(key, ".eE") && decimalKey.Match(key)
+}
+
+// shortestNumber writes such a key without an exponent, and without zeros at the end of its fraction.
+func shortestNumber(key []byte) []byte { return []byte(DecimalOf(string(key))) }
 
 // typedKey applies a declared type to a key.
 func typedKey(key []byte, kind string) ([]byte, error) {

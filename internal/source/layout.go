@@ -17,11 +17,13 @@ type Layout struct {
 	Names  []string // of the fields
 	labels [][]byte // `"name":`, nil for a column that is not wanted
 	buffer []byte
+	// ofModel is [Table.OfModel].
+	ofModel bool
 }
 
 // NewLayout finds the key and the wanted columns among those that the source has.
 func NewLayout(t Table, columns []string) (Layout, error) {
-	l := Layout{Key: naming.Index(columns, t.Key), labels: make([][]byte, len(columns))}
+	l := Layout{Key: naming.Index(columns, t.Key), labels: make([][]byte, len(columns)), ofModel: t.OfModel}
 	if l.Key < 0 && t.Key != "" {
 		return l, missing(t.Key, columns)
 	}
@@ -63,6 +65,9 @@ func (l *Layout) Reads(column int) bool { return column == l.Key || l.labels[col
 func (l *Layout) Row(key []byte, value func(to []byte, column int) []byte) Row {
 	if len(key) == 0 && l.Key >= 0 {
 		return Row{Bad: ErrNoKey}
+	}
+	if l.ofModel && l.Key >= 0 && mayBeLongerNumber(key) && jsontext.Value(value(nil, l.Key)).Kind() == '0' {
+		key = shortestNumber(key)
 	}
 	b := l.buffer[:0]
 	b = append(b, '{')

@@ -27,6 +27,9 @@ type Table struct {
 	// UserColumn stands in for Key in finding the header, a total row and rounded ids in an
 	// event table. If both are empty, the latter two are found by the column user_id.
 	UserColumn string
+	// OfModel says that the keys are a model's ids, which events name. A key that is a number is then written as
+	// rules write an event's number: 7 for 7.0.
+	OfModel bool
 	// Columns are those wanted. None means all but the key.
 	Columns []Column
 	// Types declares the types of columns, by their names in the source.
@@ -103,6 +106,8 @@ type Row struct {
 	Cursor Position
 	// Place is where the row begins.
 	Place Place
+	// Unended is set for the last row of delimited text, if no line break follows it. Its last cell may be cut off.
+	Unended bool
 
 	fromJSON  bool // it may be a call instead of a table's row
 	unescaped bool // its cells have lost an export's apostrophes

@@ -25,6 +25,7 @@ func schemaSync() schema {
 		"sync":         schema{"type": "string", "pattern": `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`, "description": "The sync's name."},
 		"description":  text("For people; it has no effect."),
 		"entity":       schemaEntityName("The entity that the rows describe; key is then its id. Default: users."),
+		"model":        schemaEntityName("The model that the sync loads; key is then the id of its rows."),
 		"owner":        schemaDescribed(schemaRef("text"), "The column with the user id of each entity's owner."),
 		"lists":        schema{"type": "object", "additionalProperties": list, "description": "Tables with several rows per user, by trait."},
 		"cursor":       text("A column that grows when its row changes."),

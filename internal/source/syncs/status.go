@@ -56,6 +56,7 @@ type Status struct {
 	Name        string    `json:"name"`
 	Version     uint64    `json:"version"`
 	Source      string    `json:"source"               doc:"The connection or directory, and the table or path."`
+	Model       string    `json:"model,omitempty"      doc:"The model that it loads."`
 	Every       string    `json:"every,omitempty"      doc:"Absent if the sync runs only on request."`
 	Cursor      string    `json:"cursor,omitempty"`
 	State       State     `json:"state"                enum:"idle,queued,running,failed"`
@@ -104,13 +105,14 @@ func (o RunOptions) with(other *RunOptions) *RunOptions {
 type stored struct {
 	*control.Resource
 	source, every, cursor string
+	model                 string
 	next                  Schedule
 }
 
 func newStored(r *control.Resource) *stored {
-	var d struct{ Connection, Directory, Table, Path, Query, Every, Cursor string }
+	var d struct{ Connection, Directory, Table, Path, Query, Every, Cursor, Model string }
 	_ = json.Unmarshal(r.Spec, &d) // a run reports an invalid document
-	s := &stored{Resource: r, source: d.Connection + d.Directory, every: d.Every, cursor: d.Cursor}
+	s := &stored{Resource: r, source: d.Connection + d.Directory, every: d.Every, cursor: d.Cursor, model: d.Model}
 	if d.Query != "" {
 		d.Table = "query"
 	}
@@ -158,7 +160,7 @@ func (s *stored) staleAt(r *record) time.Time {
 
 func (s *stored) status(r *record, now time.Time) Status {
 	out := Status{
-		Name: s.Name, Version: s.Version, Source: s.source, Every: s.every, Cursor: s.cursor,
+		Name: s.Name, Version: s.Version, Source: s.source, Every: s.every, Cursor: s.cursor, Model: s.model,
 		State: StateIdle, LastSuccess: r.LastSuccess, StaleAt: s.staleAt(r), LastRun: r.LastRun, Failures: r.Failures,
 	}
 	at, scheduled := s.due(r)

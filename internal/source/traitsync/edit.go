@@ -131,6 +131,9 @@ func (s *shape) noteEdits(previous *shape, f *Feed) {
 
 // reloadEffect says what the next run imports after an edit for which [readsDifferently] holds.
 func reloadEffect(before, after []byte) (effect string, whole bool) {
+	if s, _ := decodeSpec(after); s.Model != "" { // a run reports an invalid one
+		return "the next run of this model's sync is silent, so its pending changes will fire no trigger", false
+	}
 	feed := unlocatedFeed(after)
 	was, is := unlocatedFeed(before).mapping(), feed.mapping()
 	if was.Settings != is.Settings || is.affectsAll(was, &feed) {

@@ -22,8 +22,11 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/modelload"
+	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -40,6 +43,7 @@ type spec struct {
 	Description string `json:"description,omitempty"`
 	Entity      string `json:"entity,omitempty"`
 	Owner       string `json:"owner,omitempty"`
+	Model       string `json:"model,omitempty"`
 	storedTable
 	Lists       map[string]*storedTable `json:"lists,omitempty"`
 	Cursor      string                  `json:"cursor,omitempty"`
@@ -130,6 +134,10 @@ func resourceKind(needsKey bool) control.Kind {
 			s.Removed = ""
 		}
 		canonical, err := json.Marshal(s, json.Deterministic(true))
+		if s.Model != "" { // it supplies no traits
+			needs := []membership.AudienceKey{audience.ModelKey(s.Model)}
+			return control.Spec{JSON: canonical, Needs: needs, CheckLevel: checkModelLevel}, err
+		}
 		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits(), Supplies: s.supply()}
 		if s.Entity != "" {
 			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
@@ -148,6 +156,13 @@ func checkListLevel(at level.Level) error {
 		return nil
 	}
 	return at.Refuse(level.Level.HasListColumns, "a column type that splits a list")
+}
+
+func checkModelLevel(at level.Level) error {
+	if at.HasModels() {
+		return nil
+	}
+	return at.Refuse(level.Level.HasModels, "a sync that loads a model")
 }
 
 func (s *spec) supply() *control.Supply {
@@ -234,6 +249,9 @@ func decodeSpec(src []byte) (*spec, error) {
 }
 
 func (s *spec) check(needsKey bool) error {
+	if err := s.checkModel(needsKey); err != nil {
+		return err
+	}
 	if err := s.storedTable.check(needsKey); err != nil {
 		return err
 	}
@@ -264,6 +282,40 @@ func (s *spec) check(needsKey bool) error {
 		return wrongField("idle_timeout", "expected a duration of at least 1s, such as 1h")
 	}
 	return s.checkCursor()
+}
+
+// checkModel refuses the fields that the sync of a model cannot have.
+func (s *spec) checkModel(needsKey bool) *fieldError {
+	const whole = "a model's sync compares the whole table in each run"
+	switch {
+	case s.Model == "":
+		return nil
+	case s.Entity != "":
+		return wrongField("entity", "a sync loads either a model or an entity: use a second sync")
+	case s.Owner != "":
+		return wrongField("owner", "the rows of a model have no owner")
+	case s.Cursor != "":
+		return wrongField("cursor", whole+": remove cursor")
+	case s.Overlap != nil:
+		return wrongField("overlap", whole+": remove overlap")
+	case s.FullEvery != "":
+		return wrongField("full_every", whole+": remove full_every")
+	case s.Removed != "":
+		return wrongField("removed", "a model always loses the rows that its source lacks: remove this field")
+	case s.Lists != nil:
+		return wrongField("lists", "a model has one table: collect the list in a query, or in a column of type json")
+	case needsKey && s.Key == "":
+		return wrongField("key", "name the column that holds the id of a row")
+	}
+	table := s.at("")
+	keyColumn := modelload.KeyColumn(&table)
+	for _, c := range s.Columns {
+		if c.As == keyColumn && naming.Plain(c.Name) != naming.Plain(s.Key) {
+			return wrongField("columns", "%s and the key would both be named %s; rename one",
+				audience.ClipWord(c.Name), audience.ClipWord(c.As))
+		}
+	}
+	return nil
 }
 
 // idleTimeout returns how long a source may send no row, or 0 if the field is invalid.

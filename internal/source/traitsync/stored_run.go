@@ -66,6 +66,9 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 	if r.spec, err = decodeSpec(job.Spec); err == nil {
 		err = r.spec.check(true) // an operator's NATS client can store any document
 	}
+	if err == nil && r.spec.Model != "" {
+		err = errors.New("this build cannot load a model yet")
+	}
 	if err == nil && r.spec.Entity != "" {
 		err = syncs.AwaitEntity(ctx, conn.NATS(), r.spec.Entity, r.spec.Owner, func(message string) { job.Log.Warn("a sync names no owner", "detail", message) })
 	}

@@ -89,10 +89,17 @@ func (ps *pathSet) addCompared(w *audience.Comparison) *pathNode {
 	return ps.addRows(w.Path, rowFields(w))
 }
 
+// wholeRow is the path that a some without fields reads. On an id path, it asks whether the id has a row.
+const wholeRow = ""
+
 // rowFields returns the fields of a comparison that is a some, and otherwise nil.
 func rowFields(w *audience.Comparison) []audience.Comparison {
 	for i := range w.Operators {
-		if rows, ok := w.Operators[i].Operand.(*audience.Rows); ok {
+		rows, ok := w.Operators[i].Operand.(*audience.Rows)
+		if ok && len(rows.Where) == 0 {
+			return []audience.Comparison{{Place: w.Place, Path: wholeRow}}
+		}
+		if ok {
 			return rows.Where
 		}
 	}

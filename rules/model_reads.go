@@ -84,8 +84,11 @@ func (rs *RuleSet) column(read columnRead) string {
 	return column
 }
 
-// lists reports whether a load has brought the column of a path.
+// lists reports whether a load has brought the column of a path, or for [wholeRow] any column.
 func (rs *RuleSet) lists(read columnRead) bool {
+	if read.path == wholeRow && len(rs.listed[read.model]) > 0 {
+		return true
+	}
 	return rs.listed == nil || slices.Contains(rs.listed[read.model], rs.column(read))
 }
 
@@ -278,7 +281,9 @@ func (w *readWalk) events(c audience.Condition, role readRole) {
 			i = len(w.found) - first
 			w.found = append(w.found, model.Read{Model: id.model, Place: at, Label: c.Label(), ID: id.path, Decides: role.decides})
 		}
-		w.addColumn(&w.found[first+i], w.set.column(columnRead{id.model, column}))
+		if column != wholeRow {
+			w.addColumn(&w.found[first+i], w.set.column(columnRead{id.model, column}))
+		}
 	})
 }
 

@@ -224,8 +224,9 @@ func (r *eventReads) addWhere(prefix string, where []audience.Comparison) {
 			continue
 		}
 		idPath, column := r.models.split(path)
-		if idPath != "" {
-			r.through = append(r.through, idPath+" "+r.models.owners[idPath])
+		if model := r.models.owners[idPath]; idPath != "" {
+			r.through = append(r.through, idPath+" "+model)
+			r.unlisted = r.unlisted || len(r.models.Tables[model].Columns) == 0
 		}
 		if idPath == "" || column == "" { // otherwise the rows are within one cell
 			r.addWhere(path+".", some.Where)

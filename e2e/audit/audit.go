@@ -359,7 +359,12 @@ func (tl *timeline) addRules(m *Message) error {
 	if !known {
 		return fmt.Errorf("message %d puts revision %d in force, which is not given", m.Seq, revision)
 	}
-	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs, tl.cfg.modelsOf(revision))
+	content := tl.cfg.modelsOf(revision)
+	if content.Load && revision == last.revision+1 {
+		tl.ruleSets = append(tl.ruleSets, last.loaded(m.Seq, tl.verdict.LogTime, content))
+		return tl.addScopedRules(m)
+	}
+	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs, content)
 	rules.level = tl.cfg.levelOf(revision)
 	rules.remoteLinks = tl.remoteLinksFor(revision)
 	rules.planBackfill(last, change.Keep, defs)

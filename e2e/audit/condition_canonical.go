@@ -2,6 +2,7 @@ package audit
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -41,7 +42,7 @@ func canonical(c audience.Condition) string {
 	case *audience.Formula:
 		return canonicalValue(&c.Value)
 	case *audience.ModelRows:
-		return text("model", c.Model, canonicalValue(c.ID), canonicalRows(&audience.Rows{Where: c.Where}), c.Columns, c.FromPages)
+		return text("model", c.Model, digest(canonicalValue(c.ID)), canonicalRows(&audience.Rows{Where: c.Where}), c.Columns, c.FromPages)
 	case *audience.Membership:
 		return text("audience", c.Audience, c.NotMember)
 	case *audience.Held:
@@ -112,6 +113,9 @@ func text(parts ...any) string {
 	}
 	return string(b)
 }
+
+// digest stands for a deeply nested form, whose length would double with each further level of quoting.
+func digest(form string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(form))) }
 
 func canonicalAll(cs []audience.Condition) []string {
 	out := make([]string, len(cs))

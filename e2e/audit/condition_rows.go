@@ -78,5 +78,5 @@ func enoughRows(n int, rows *audience.Rows) bool {
 
 // canonicalRows returns the canonical form of the operand of some.
 func canonicalRows(rows *audience.Rows) string {
-	return text(canonicalMatch(&audience.Match{Where: rows.Where}, nil), canonicalOperators(rows.CountOperators(), nil))
+	return digest(text(canonicalMatch(&audience.Match{Where: rows.Where}, nil), canonicalOperators(rows.CountOperators(), nil)))
 }

@@ -39,6 +39,7 @@ type ruleSet struct {
 	backfills *ruleSet // set if this is the fresh rule set of another's backfill
 
 	models   *models
+	isLoad   bool                        // only its rows differ from those of previous
 	unlisted map[audience.Condition]bool // it reads a column through an event that no load has brought
 
 	// read is the revision since which some definition reads each context path; see contextKey.

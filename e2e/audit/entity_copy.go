@@ -46,7 +46,7 @@ func (tl *timeline) copiesOf(s *step) (copies []*body, invalid bool) {
 			}
 		case audience.Track, audience.Page, audience.Screen:
 			if len(entity.Events) > 0 && named(b.name, entity.Events) {
-				id = (&entry{body: b}).field(entity.ID)
+				id = (&entry{body: b, models: tl.rulesAt(s.message.Seq).models}).field(entity.ID)
 				if id == missing && entity.ID == "context.groupId" {
 					id = b.groupID
 				}

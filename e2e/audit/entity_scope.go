@@ -73,13 +73,17 @@ func (tl *timeline) addScopes() {
 }
 
 // revisionAt returns the revision that is active at a sequence.
-func (tl *timeline) revisionAt(seq uint64) (revision uint64) {
+func (tl *timeline) revisionAt(seq uint64) uint64 { return tl.rulesAt(seq).revision }
+
+// rulesAt returns the rule set that is active at a sequence.
+func (tl *timeline) rulesAt(seq uint64) *ruleSet {
+	active := tl.ruleSets[0]
 	for _, rules := range tl.ruleSets {
 		if rules.seq < seq {
-			revision = rules.revision
+			active = rules
 		}
 	}
-	return revision
+	return active
 }
 
 // scopeOf returns the entity whose prefix a key has at a sequence, or "".

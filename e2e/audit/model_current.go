@@ -86,13 +86,18 @@ func (k *keyAudit) yieldRows(c *audience.ModelRows, reads reading) any {
 	return out
 }
 
-// followsAsLoad reports whether the rule set is a load, and the log had the revision before it.
-func (f *ruleSet) followsAsLoad() bool {
-	return f.models != nil && f.models.Load && f.previous != nil && f.previous.revision+1 == f.revision
+// loaded returns the rule set of a load that directly follows this one in a log. It has the same conditions.
+func (f *ruleSet) loaded(seq uint64, at int64, content *models) *ruleSet {
+	next := *f
+	next.revision, next.seq, next.at = f.revision+1, seq, at
+	next.previous, next.models, next.isLoad = f, content, true
+	next.inherited, next.plan = map[string]inheritance{}, backfillPlan{}
+	next.firstOrder, next.knew, next.remoteLinks = 0, nil, nil
+	return &next
 }
 
 // isNews reports whether the rule set is evaluated like a trait update, and not as a change of definitions.
-func (f *ruleSet) isNews() bool { return f.followsAsLoad() && f.models.News }
+func (f *ruleSet) isNews() bool { return f.isLoad && f.models.News }
 
 // takeNews applies a load that is news. It is not the user's own message, and a wait for a merge keeps its cause.
 func (k *keyAudit) takeNews(rules *ruleSet) {

@@ -430,7 +430,7 @@ func (k *keyAudit) revise(before *ruleSet) {
 			all[key] = d
 		}
 	}
-	if k.wait != nil && before.level == k.rules.level && !k.rules.followsAsLoad() {
+	if k.wait != nil && before.level == k.rules.level && !k.rules.isLoad {
 		k.wait.note(cause{word: membership.CauseRuleChanged})
 	}
 	for _, key := range evaluationOrder(all) {

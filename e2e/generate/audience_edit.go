@@ -22,6 +22,8 @@ func (a *Audiences) edit(c audience.Condition) audience.Condition {
 		return &audience.Held{Of: a.edit(c.Of), For: c.For}
 	case *audience.Changed:
 		return a.editChanged(c)
+	case *audience.ModelRows:
+		return a.editRows(c)
 	case *audience.Sequence:
 		if a.long {
 			changed := *c

@@ -48,6 +48,9 @@ func (m *Measurements) draw() (settings measured) {
 	}
 	if m.chance(70) {
 		settings.goal = &audience.Goal{Match: m.match(), Within: m.duration(), Sum: pick(m.Source, "", "price", "price", "formula")}
+		if m.readsModel(40) {
+			settings.goal.Sum = m.idPath() + ".price"
+		}
 		if settings.goal.Sum == "formula" { // it fails without a price
 			settings.goal.Sum, settings.goal.Formula = "", "properties.price * 0.07"
 		}

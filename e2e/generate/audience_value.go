@@ -165,6 +165,10 @@ func (v *Values) carry() []audience.Carried {
 		case *audience.Count, *audience.Aggregate, *audience.ContextProperty:
 			fields[i].TrustedOnly = v.editor.chance(40)
 		}
+		if rows, is := fields[i].Value.Of.(*audience.ModelRows); is {
+			fields[i].FromPages = rows.FromPages
+			fields[i].TrustedOnly = !rows.FromPages && v.editor.chance(40)
+		}
 		if last, is := fields[i].Value.Of.(*audience.Aggregate); is && last.Kind == audience.Last {
 			fields[i].OnChange = fields[i].OnExit
 		}
@@ -179,6 +183,9 @@ func (v *Values) condition() audience.Condition {
 	compared := audience.Comparison{Operators: pick(d.Source, d.countOperators, d.numeric)()}
 	if d.chance(35) {
 		compared = pick(d.Source, d.firstOrLast, d.traitComparison)()
+	}
+	if d.readsModel(50) {
+		compared = compare("", audience.OpSome, &audience.Rows{Where: d.cells(true, true)})
 	}
 	c.Operators, c.IgnoreCase = compared.Operators, compared.IgnoreCase
 	return v.nested(c)
@@ -199,6 +206,9 @@ func (v *Values) nested(c audience.Condition) audience.Condition {
 // value draws a value that may refer to the first few attributes.
 func (v *Values) value(attributes int, carried bool) *audience.Value {
 	d := v.editor
+	if d.readsModel(35) {
+		return d.currentRows()
+	}
 	if d.chance(12) {
 		return d.rowsValue()
 	}

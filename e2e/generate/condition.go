@@ -68,6 +68,9 @@ func (d *generator) group(depth int) audience.Condition {
 }
 
 func (d *generator) leaf(depth int) audience.Condition {
+	if d.readsModel(30) {
+		return d.namedRows(true)
+	}
 	if d.language == FirstLight {
 		if d.chance(70) {
 			return d.count()
@@ -119,6 +122,9 @@ func (d *generator) leaf(depth int) audience.Condition {
 }
 
 func (d *generator) contextual() audience.Condition {
+	if d.readsModel(60) {
+		return &audience.ContextProperty{Comparison: below("item.id", d.cell(true, true))}
+	}
 	return &audience.ContextProperty{Comparison: d.contextComparison()}
 }
 
@@ -164,6 +170,10 @@ func (d *generator) match() audience.Match {
 		m = audience.Match{Call: audience.Track, Names: []string{pick(d.Source, "Product *", "Product *", "Tab *")}}
 	default:
 		m = audience.Match{Call: audience.Track, Names: []string{pick(d.Source, eventNames()...)}}
+	}
+	if d.readsModel(50) { // with few other conditions, so that the row decides
+		m.Where = []audience.Comparison{d.throughID()}
+		return m
 	}
 	for used := map[string]bool{}; d.chance(35) && len(used) < 3; {
 		c := d.whereComparison()
@@ -240,6 +250,7 @@ func (d *generator) aggregate() audience.Condition {
 	c.Property, c.Operators, c.IgnoreCase = compared.Path, compared.Operators, compared.IgnoreCase
 	d.formula(c)
 	d.groupAggregate(c)
+	d.aggregateColumn(c)
 	return c
 }
 

@@ -14,6 +14,9 @@ func (d *generator) per() *audience.Per {
 	} else {
 		per.Path = pick(d.Source, "plan", "sku", "sku", "tags", "flag", "price", "cart.total", "context.device.type", "items.plan")
 	}
+	if per.Path != "" && d.readsModel(60) {
+		per.Path = d.idPath() + pick(d.Source, ".plan", ".stock", ".tags")
+	}
 	return per
 }
 

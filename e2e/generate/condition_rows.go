@@ -108,5 +108,6 @@ func (t *Traffic) row(now int64, depth int) map[string]any {
 	}
 	t.addBirthday(row, now)
 	t.addVersion(row)
+	t.addIDs(row, "product_id")
 	return row
 }

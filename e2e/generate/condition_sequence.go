@@ -50,6 +50,10 @@ func (d *generator) reference(named []string) audience.Comparison {
 	case "seen":
 		op = pick(d.Source, audience.OpBefore, audience.OpAfter)
 	}
+	if path != "seen" && d.readsModel(60) {
+		column := pick(d.Source, ".plan", ".price", ".stock")
+		path, of = d.idPath()+column, d.idPath()+column
+	}
 	c := audience.Comparison{Path: path, Operators: []audience.Operator{{Op: op, Ref: pick(d.Source, named...) + "." + of}}}
 	c.IgnoreCase = path == "plan" && d.chance(30)
 	return c

@@ -53,6 +53,9 @@ func (s *Source) Entities(start int64, attributes bool) *Entities {
 		audiences.scope = entity.Name
 		e.scopes = append(e.scopes, &scope{Entity: entity, audiences: audiences})
 	}
+	if s.models {
+		e.scopes[2].ID = "product_id.sku"
+	}
 	if attributes {
 		e.values = s.Values(start)
 		e.values.editor.scope = pick(s, Account, Order)

@@ -13,6 +13,7 @@ type Source struct {
 	long         bool        // see Long
 	acrossLevels bool        // see AcrossLevels
 	firstLevel   level.Level // set with acrossLevels
+	models       bool        // see WithModels
 }
 
 // New returns the source of a seed. Streams of one seed are independent.

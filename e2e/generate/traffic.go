@@ -314,6 +314,7 @@ func (t *Traffic) properties(now int64) map[string]any {
 	t.addVersion(p)
 	t.addBirthday(p, now)
 	t.addRows(p, now)
+	t.addIDs(p, "product_id", "product_ids", lateIDPath)
 	return p
 }
 
@@ -355,6 +356,7 @@ func (t *Traffic) context(user string, now int64) map[string]any {
 	t.addVersion(c)
 	t.addBirthday(c, now)
 	t.addRows(c, now)
+	t.addIDs(c, "item", "account_id")
 	return c
 }
 
@@ -384,6 +386,7 @@ func (t *Traffic) traits(now int64) map[string]any {
 	t.addVersion(p)
 	t.calendarTraits(p, now)
 	t.addRows(p, now)
+	t.addIDs(p, "account_id", "product_id", "product_ids", "item")
 	return p
 }
 

@@ -61,6 +61,9 @@ func (w *world) verify(r *Report) error {
 		if t.Cause == membership.CauseExpired {
 			w.faults["exit of an expired visitor"]++
 		}
+		if t.Cause == membership.CauseTraits && w.rows != nil && w.keyAt[logPlace{p, t.Position.Seq}] == "" {
+			w.faults["transition by news"]++
+		}
 		if t.Position.Seq == 0 {
 			r.ByTime++
 		}

@@ -21,7 +21,7 @@ func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 	}
 	return audit.Config{
 		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Levels: w.bus.Levels, Upgrades: w.upgrades(p),
-		Forget: w.userConfig().Forget, NoActivity: w.userConfig().NoActivity,
+		Models: w.rows.audited(), Forget: w.userConfig().Forget, NoActivity: w.userConfig().NoActivity,
 		ForgetAnonymous: w.retentions(w.forgetAnonymous), ForgetBlank: w.retentions(w.forgetBlank), Expired: w.expired,
 		Knew:     func(key membership.UserKey, seq uint64) bool { return w.hadState[stepID{logPlace{p, seq}, key}] },
 		Panicked: func(seq uint64) bool { return panicked[seq] },

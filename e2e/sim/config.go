@@ -24,6 +24,8 @@ type Config struct {
 	Addresses bool
 	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
+	// Models adds rules that read models, and loads at random steps.
+	Models bool
 	// Timing adds schedules, announcements and enter_during, which otherwise only some seeds have.
 	Timing bool
 	// SmallEdits adds many rule changes that affect few users.

@@ -45,7 +45,7 @@ func (c *differentialCase) withConsent(t *testing.T, seed uint64) *differentialC
 // configure gives a driver's rule sets the case's channels.
 func (c *differentialCase) configure(d *driver) {
 	for revision, set := range d.sets {
-		d.sets[revision] = set.WithChannels(c.channels, nil)
+		d.sets[revision] = c.rows.bind(set).WithChannels(c.channels, nil)
 	}
 	d.current = d.sets[0]
 }

@@ -227,6 +227,7 @@ func (a *partitioned) compare(c *differentialCase) (partitionedResult, error) {
 	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
 	for p := range partitions {
 		cfgs[p] = audit.Config{Partition: p, Partitions: partitions, Revisions: c.revisions, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
+		cfgs[p].Models = c.rows.audited()
 		logs[p] = slices.Values(a.logs[p])
 	}
 	verdicts, err := audit.Installation(cfgs, logs)

@@ -31,6 +31,7 @@ var (
 type differentialCase struct {
 	revisions map[uint64][]audience.Versioned
 	levels    map[uint64]level.Level // nil in most cases
+	rows      rowHistory             // likewise
 	log       []audit.Message
 	applied   map[uint64]uint64 // revision by sequence of its message
 	now       int64
@@ -163,7 +164,10 @@ func (c *differentialCase) compare(seed uint64) ([]audit.Difference, audit.Verdi
 	}
 	d := newDriverOf(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, sets)
 	c.configure(d)
-	cfg := audit.Config{Partitions: 1, Revisions: c.revisions, Levels: c.levels, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
+	cfg := audit.Config{
+		Partitions: 1, Revisions: c.revisions, Levels: c.levels, Models: c.rows.audited(),
+		NoActivity: generate.NoActivity(), Channels: c.auditedChannels(),
+	}
 	verdict, err := audit.Partition(cfg, slices.Values(c.log))
 	if err != nil {
 		return nil, verdict, err
@@ -260,6 +264,9 @@ func (c *differentialCase) String() string {
 	for _, revision := range slices.Sorted(maps.Keys(c.revisions)) {
 		for _, v := range c.revisions[revision] {
 			fmt.Fprintf(&b, "revision %d: %s\n", revision, describe(v))
+		}
+		if c.rows != nil {
+			fmt.Fprintf(&b, "revision %d: rows %+v\n", revision, c.rows.audited()[revision])
 		}
 	}
 	at := int64(0)

@@ -196,6 +196,9 @@ func (w *world) initialAudiences() int {
 	if w.cfg.Seed%4 == 0 || w.cfg.Blank {
 		return 1 + w.source.IntN(3)
 	}
+	if w.cfg.Models { // which bring audiences of their own
+		return audiencesMin / 3
+	}
 	return audiencesMin
 }
 
@@ -223,7 +226,7 @@ func (w *world) forgetAnonymous(revision uint64) audience.Millis {
 		return [...]audience.Millis{0, 100 * 60 * 1000}[w.cfg.Seed/2%2]
 	}
 	choices := [...]audience.Millis{forgetAnonymousMin, forgetAnonymousMin, 90 * 60 * 1000, 0, forgetAnonymousMin, 3 * 60 * 60 * 1000, 0}
-	return choices[(w.cfg.Seed/8+revision)%uint64(len(choices))]
+	return choices[(w.cfg.Seed/8+w.rows.lastEdit(revision))%uint64(len(choices))]
 }
 
 // forgetBlank is a revision's retention of blank visitors. It follows from the seed.
@@ -232,11 +235,12 @@ func (w *world) forgetBlank(revision uint64) audience.Millis {
 		return 0
 	}
 	choices := [...]audience.Millis{forgetAnonymousMin, forgetAnonymousMin, forgetAnonymousMin, 0, forgetAnonymousMin, 80 * 60 * 1000}
-	return choices[(w.cfg.Seed+revision/2)%uint64(len(choices))]
+	return choices[(w.cfg.Seed+w.rows.lastEdit(revision)/2)%uint64(len(choices))]
 }
 
 // configure gives a rule set the settings of its revision.
 func (w *world) configure(set *rules.RuleSet) *rules.RuleSet {
+	set = w.bindRows(set)
 	if w.cfg.Addresses {
 		set = withChannels(set)
 	}

@@ -43,6 +43,9 @@ type finalization struct {
 // newSource returns a source of definitions or traffic.
 func (w *world) newSource(stream uint64) *generate.Source {
 	source := generate.New(w.cfg.Seed, stream)
+	if w.cfg.Models {
+		return source.WithModels()
+	}
 	if w.cfg.Finalize {
 		return source.AcrossLevels(levelPath(w.cfg.Seed)[0])
 	}

@@ -41,6 +41,8 @@ func (w *world) stop() {
 		then = withPaused(all[newest], key)
 	}
 	w.inheritLevels(base, newest)
+	w.rows.inherit(newest+1, base)
+	w.rows.inherit(newest+2, newest)
 	revision := w.bus.DefineStop(base, interim, then)
 	if w.trace.line(w.turn, "stop %s: revision %d follows %d", key, revision-1, base); w.bus.Released() == revision-1 {
 		w.faults["stop ahead of a change"]++

@@ -34,6 +34,7 @@ func (w *world) drawImport() generate.Message {
 	if err != nil {
 		panic(fmt.Sprintf("sim: %v", err))
 	}
+	set = w.rows.bind(set)
 	cutoff := rules.ImportCutoff{Before: start - int64(w.source.IntN(60_000)), Live: start}
 	for _, l := range set.Lookbacks() {
 		cutoff.Conditions = append(cutoff.Conditions, l.ID)
@@ -50,6 +51,9 @@ func (w *world) drawImport() generate.Message {
 // warehouse returns a key's events from before the run, oldest first, and always the same.
 func (w *world) warehouse(key string) (events []map[string]json.RawMessage) {
 	traffic := generate.New(w.cfg.Seed, 40+uint64(partitionOf(key))).Traffic(1)
+	if w.cfg.Models {
+		traffic.WithModels()
+	}
 	for len(events) < warehouseEvents {
 		var event map[string]json.RawMessage
 		m := traffic.Next(start)

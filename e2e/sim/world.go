@@ -25,6 +25,8 @@ type world struct {
 	caps         *generate.Caps         // likewise
 	entities     *generate.Entities     // likewise
 	timings      *generate.Timings      // likewise
+	models       *generate.Models       // likewise
+	rows         rowHistory
 	bus          *memory.Bus
 
 	now     int64 // true time, Unix nanoseconds
@@ -152,6 +154,9 @@ func newWorld(cfg Config) *world {
 	if cfg.hasTiming() {
 		w.timings = w.newSource(timingStream).Timings(timingSpan)
 	}
+	if cfg.Models {
+		w.models, w.rows = generate.New(cfg.Seed, loadStream).Models(begin), make(rowHistory)
+	}
 	_, defs := w.audiences.Grow(w.initialAudiences())
 	w.define(defs)
 	for id := range nodes {
@@ -173,6 +178,9 @@ func (w *world) define(defs []audience.Versioned) {
 	if w.measurements != nil {
 		defs = w.measurements.Extend(defs)
 	}
+	if w.models != nil {
+		defs = w.models.Extend(defs)
+	}
 	if w.caps != nil {
 		defs = w.caps.Extend(uint64(len(w.bus.Definitions())+1), defs)
 	}
@@ -192,6 +200,7 @@ func (w *world) define(defs []audience.Versioned) {
 		defs = slices.Concat(defs, w.finalization.corrected)
 	}
 	w.inheritLevels(w.newestRevision())
+	w.rows.inherit(w.newestRevision()+1, w.newestRevision())
 	revision := w.bus.Define(defs)
 	w.trace.line(w.turn, "define revision %d of %d audiences", revision, len(defs))
 }

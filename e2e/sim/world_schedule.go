@@ -24,6 +24,7 @@ func (w *world) run() {
 			}
 		}
 		w.finalizeIfDue()
+		w.loadIfDue()
 		if w.cfg.Pages && w.chance(10) {
 			w.query()
 		}

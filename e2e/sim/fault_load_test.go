@@ -1,0 +1,46 @@
+package sim
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/usher-audiences/usher/e2e/generate"
+)
+
+// loadsCovered is from how many seeds on TestLoads must have met each kind of load.
+const loadsCovered = 20
+
+var loadsFlag = flag.Int("loads", 2, "seeds of TestLoads, for each kind of run")
+
+// TestLoads is the simulation with rules that read models, and with loads at random steps among all other faults.
+func TestLoads(t *testing.T) {
+	first, n := *firstFlag, uint64(*loadsFlag)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	for name, cfg := range map[string]Config{
+		"users":    {Language: generate.Whole},
+		"sign-ins": {Language: generate.Whole, SignIns: true},
+		"entities": {SignIns: true, Entities: true},
+		"imports":  {Language: generate.Whole, Imports: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg.Models, cfg.Trace = true, *seedFlag >= 0 && testing.Verbose()
+			faults := make(map[string]int)
+			for _, r := range runSeeds(first, n, cfg) {
+				add(faults, r.report.Faults)
+				if r.report.Red() {
+					t.Errorf("seed %d: %v\n%s%s", r.seed, r.report.Err, lines(r.report.Differences), r.report.Trace)
+				}
+			}
+			t.Log("\n" + table(faults))
+			checkCovered(t, "fault", faults, []string{"load of new columns", "load that is news"})
+			if n >= loadsCovered {
+				checkCovered(t, "fault", faults, []string{
+					"silent load", "load amid a change of rules", "user skipped by a load", "transition by news", "crash",
+					"stop ahead of a change", "key erased", "forgotten key came back", "snapshot of an earlier revision loaded",
+				})
+			}
+		})
+	}
+}

@@ -262,7 +262,7 @@ func (w *readWalk) current(c *audience.ModelRows, role readRole) {
 		w.addColumn(&read, column)
 	}
 	compare, err := prepareComparison(c.Comparison())
-	if err == nil && len(c.Columns) == 0 && !compare.timed() {
+	if err == nil && !compare.timed() {
 		read.Matches = func(row string) bool { return row != "" && compare.rowTest().matches(objectAt(row), 0) }
 	}
 	w.found = append(w.found, read)

@@ -76,9 +76,9 @@ func TestModelReadsSayHowRowsDecide(t *testing.T) {
 - {audience: has-cart, when: {formula: cart != null}}`)
 	for key, want := range map[string]string{
 		"stocked":     "[stock] true false true; [similar] true false false; ",
-		"not-stocked": "[stock] true true true; [similar] true false false; [name] false false false; ",
-		"no-cart":     "[name] true true false; ",
-		"has-cart":    "[name] true false false; ",
+		"not-stocked": "[stock] true true true; [similar] true false false; [name] false false true; ",
+		"no-cart":     "[name] true true true; ",
+		"has-cart":    "[name] true false true; ",
 	} {
 		got := ""
 		for _, r := range set.ModelReads(audience.JoinKey(audience.KindAudience, key)) {

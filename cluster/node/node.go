@@ -159,7 +159,9 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.secrets = secret.NewStore(n.conn, keys)
-	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log})
+	n.syncs = syncs.NewService(n.conn, syncs.Config{
+		Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log, Revisions: n.revisions,
+	})
 	n.metrics = newMetrics(n.scrapeStatus, n.instruments)
 	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))
 	n.metrics.MustRegister(newConsumerCollector(n.consumerStatuses))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
@@ -20,6 +21,16 @@ import (
 
 // Syncs returns the service that runs the stored syncs on this node.
 func (n *Node) Syncs() *syncs.Service { return n.syncs }
+
+// revisions tells a model's sync how far all nodes have got.
+func (n *Node) revisions(ctx context.Context) (syncs.Revisions, error) {
+	status, err := n.services.nodesStatus(ctx)
+	if err != nil {
+		return syncs.Revisions{}, err
+	}
+	sweeping := status.Ready && status.Change != nil && status.Change.Stage == actors.StageSweep
+	return syncs.Revisions{Live: status.LiveRevision, Complete: status.CompleteRevision, Sweeping: sweeping}, nil
+}
 
 // syncStatuses returns none while NATS is unavailable, like destinationStatuses.
 func (n *Node) syncStatuses(ctx context.Context) []syncs.Status {

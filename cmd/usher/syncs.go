@@ -77,7 +77,11 @@ func printSyncStatus(term *terminal, all []syncs.Status) {
 	for i := range all {
 		s := &all[i]
 		r := cmp.Or(s.LastRun, &syncs.Run{Mode: "-"})
-		term.print("%-*s %-7s %-20s %-11s %9d %9d %9d %6d  %s", width, s.Name, s.State, clock(r.Started), r.Mode, r.Rows, r.Updated, r.Removed, r.Bad, clock(s.NextRun))
+		mode := string(r.Mode)
+		if s.Model != "" {
+			mode = "model" // every run is full
+		}
+		term.print("%-*s %-7s %-20s %-11s %9d %9d %9d %6d  %s", width, s.Name, s.State, clock(r.Started), mode, r.Rows, r.Updated, r.Removed, r.Bad, clock(s.NextRun))
 	}
 	for i := range all {
 		if r := all[i].LastRun; r != nil && r.Error != "" {
@@ -93,14 +97,19 @@ func newSyncsRun(term *terminal) *cobra.Command {
 		Use:   "run NAME",
 		Short: "Run a stored sync now",
 		Long: `Queue a run of a stored sync, and wait until a node has finished it. The exit
-code is 1 if the run fails. Interrupting the command does not stop the run.`,
+code is 1 if the run fails. Interrupting the command does not stop the run.
+
+For the sync of a model, --accept also stores a load that is held, and fires no
+trigger. Add --announce if the change is real and should send its messages.`,
 		Example: `  usher schedules run crm
-  usher schedules run crm --accept`,
+  usher schedules run crm --accept
+  usher schedules run products --accept --announce`,
 		Args: cobra.ExactArgs(1),
 	}
 	f := cmd.Flags()
 	f.BoolVar(&options.Full, "all-rows", false, "read all rows although the sync has a cursor")
 	f.BoolVar(&options.Accept, "accept", false, "proceed although a table lost a column or most of its rows")
+	f.BoolVar(&options.Announce, "announce", false, "with --accept, let a model's held change fire triggers")
 	f.BoolVar(&options.Resend, "resend", false, "resend unchanged values too, which overwrites newer ones")
 	f.BoolVar(&detach, "detach", false, "do not wait for the run")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
@@ -128,8 +137,18 @@ func printSyncRun(term *terminal, r *syncs.Run) (err error) {
 	if r.Warning != "" {
 		term.say("warning: %s", r.Warning)
 	}
-	err = term.result(r, "%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
-		r.Mode, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
+	what := string(r.Mode) + " run"
+	if r.Model != "" {
+		what = "run for model " + r.Model
+	}
+	err = term.result(r, "%s on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
+		what, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
+	switch {
+	case r.Silent != "":
+		term.say("the run fires no trigger, because %s", r.Silent.Explain())
+	case r.Model != "" && r.Imported > 0:
+		term.say("returning or repaired rows fire no trigger: %d of the updated ones", r.Imported)
+	}
 	if r.Error != "" {
 		return errors.New(r.Error)
 	}

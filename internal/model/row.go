@@ -53,7 +53,6 @@ type Read struct {
 	Decides bool
 	// Negated says that it reads current rows, and that a missing row counts in favor of an entry.
 	Negated bool
-	// Matches reports whether a row satisfies the where of a model condition. It is nil for a value, and if that
-	// depends on time.
+	// Matches reports whether a row satisfies the where of Current. It is nil if that depends on time.
 	Matches func(row string) bool
 }

@@ -1,5 +1,5 @@
 // Package modelload turns a source's table into the loads of a model. [Read] reads the whole table over the stored
-// rows, and [Decide] says which of the differences are news, or that the run must be held.
+// rows, [Reading.Plan] says which of the differences are news, and [Emptied] and [MassChanges] whether to hold them.
 //
 // The package stores nothing. Package traitsync runs a model's sync with it.
 package modelload
@@ -24,8 +24,6 @@ import (
 const (
 	// rowBytesMax bounds one row. A value can list a hundred of them for a page.
 	rowBytesMax = 64 << 10
-	// columnsMax bounds the columns, which every edit's manifest lists.
-	columnsMax = 1000
 	// badNamedMax is how many bad rows a reading names.
 	badNamedMax = 5
 )
@@ -52,10 +50,27 @@ type Reading struct {
 	Named, Warnings []string
 
 	stored  *model.Table
-	missing int             // stored rows that the source lacks
-	unended string          // the id on a file's last line, if no line break follows it
-	text    map[string]bool // by column: one of its cells is text, and no date
+	missing int    // stored rows that the source lacks
+	unended string // the id on a file's last line, if no line break follows it
+	text    TextColumns
 }
+
+// TextColumns says which columns have text that a formula may take for a number or a boolean.
+type TextColumns map[string]bool
+
+// Note judges each column of a row by its first text. Dates are text in every source, and a formula can order them.
+func (t TextColumns) Note(cells map[string]any) {
+	for column, cell := range cells {
+		text, isText := cell.(string)
+		if _, judged := t[column]; isText && !judged {
+			_, isDate := membership.ParseDate(text)
+			t[column] = !isDate || !strings.Contains(text, "-")
+		}
+	}
+}
+
+// Has reports whether a column has such text.
+func (t TextColumns) Has(column string) bool { return t[column] }
 
 // reader collects the rows of one table.
 type reader struct {
@@ -76,16 +91,13 @@ func Read(ctx context.Context, table source.Table, stored *model.Table, others S
 		return nil, err
 	}
 	r.Columns = slices.Compact(slices.Sorted(slices.Values(append(names, r.keyColumn))))
-	if len(r.Columns) > columnsMax {
-		return nil, fmt.Errorf("%s: %w: it has %d columns, at most %d; select some with columns", table, ErrTooLarge, len(r.Columns), columnsMax)
-	}
 	r.finish()
 	return r.Reading, nil
 }
 
 func newReader(table *source.Table, stored *model.Table, others Size) *reader {
 	r := &reader{
-		Reading:   &Reading{Skipped: make(map[string]bool), stored: stored, text: make(map[string]bool)},
+		Reading:   &Reading{Skipped: make(map[string]bool), stored: stored, text: make(TextColumns)},
 		table:     table,
 		keyColumn: KeyColumn(table),
 		others:    others,
@@ -160,24 +172,13 @@ func (r *reader) encode(row *source.Row) (string, error) {
 		return "", errors.New("a cell is not valid JSON")
 	}
 	delete(cells, r.keyColumn)
-	r.noteText(cells)
+	r.text.Note(cells)
 	cells[r.keyColumn] = string(row.Key)
 	text, err := model.EncodeRow(cells)
 	if err == nil && len(text) > rowBytesMax {
 		err = fmt.Errorf("the row has %d bytes, at most %d", len(text), rowBytesMax)
 	}
 	return text, err
-}
-
-// noteText judges each column by its first text. Dates are text in every source, and a formula can order them.
-func (r *reader) noteText(cells map[string]any) {
-	for column, cell := range cells {
-		text, isText := cell.(string)
-		if _, judged := r.text[column]; isText && !judged {
-			_, isDate := membership.ParseDate(text)
-			r.text[column] = !isDate || !strings.Contains(text, "-")
-		}
-	}
 }
 
 func (r *reader) skip(row *source.Row, cause error) {
@@ -239,7 +240,7 @@ func (r *reader) finish() {
 
 // Source describes the columns for [modelcolumns.Check].
 func (r *Reading) Source() modelcolumns.Source {
-	return modelcolumns.Source{Columns: r.Columns, IsText: func(column string) bool { return r.text[column] }}
+	return modelcolumns.Source{Columns: r.Columns, IsText: r.text.Has}
 }
 
 // BadRows says in one line which rows were not used, and what follows from that. It is empty if there are none.

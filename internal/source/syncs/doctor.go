@@ -45,6 +45,9 @@ func (s *Status) finding(now time.Time) bus.Finding {
 	case stale:
 		f.Found += "; its run is overdue"
 		f.Severity, f.Remedy = bus.Failure, fmt.Sprintf("start a node, or see what occupies them with `usher schedules list`: each runs %d syncs at a time", runsMax)
+	case s.LastRun != nil && s.LastRun.Warning != "" && s.Model != "":
+		f.Found += "; " + s.LastRun.Warning
+		f.Severity, f.Remedy = bus.Warning, "correct the source, the sync or the rule; the next run checks again"
 	case s.LastRun != nil && s.LastRun.Warning != "":
 		f.Found += "; " + s.LastRun.Warning
 		f.Severity, f.Remedy = bus.Warning, "after that edit, run `usher schedules run "+s.Name+" --accept`"

@@ -45,6 +45,8 @@ type Job struct {
 	State    string // the id of its [bus.SyncState]
 	Options  RunOptions
 	Log      *slog.Logger
+	// Revisions is [Config.Revisions].
+	Revisions func(context.Context) (Revisions, error)
 	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
 	OnTraits func(entity string, paths []string)
 	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.

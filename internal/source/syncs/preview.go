@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/modelcolumns"
 )
 
 // SubjectPreview is where operators ask a node for a preview, because only nodes have the sources.
@@ -43,6 +44,9 @@ type Preview struct {
 	More     bool         `json:"more"     doc:"The table has further rows."`
 	Warnings []string     `json:"warnings" nullable:"false"`
 	Entity   string       `json:"-"` // that the rows describe
+	// Model is the model that the rows are for, and Source what they show of its columns.
+	Model  string              `json:"-"`
+	Source modelcolumns.Source `json:"-"`
 }
 
 // PreviewRow is one row as it would be synced.
@@ -75,6 +79,11 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		defer recovered(&err)
 		preview, err = s.config.Engine.Preview(ctx, text, cmp.Or(r.Limit, previewRows))
 	}()
+	if err == nil && preview.Model != "" {
+		warnings, err := CompareModelColumns(ctx, s.conn, preview.Model, preview.Source)
+		preview.Warnings = append(preview.Warnings, warnings...)
+		return preview, err
+	}
 	if err == nil {
 		warning, err := CompareColumns(ctx, s.control, &Columns{Entity: preview.Entity, Paths: preview.Columns, Texts: preview.texts()})
 		if warning != "" {

@@ -21,6 +21,8 @@ type record struct {
 	State string `json:"state"`
 
 	Request *RunOptions `json:"request,omitempty"`
+	// RequestVersion is the version of the document for which Request was made. Only a model's sync has it.
+	RequestVersion uint64 `json:"requestVersion,omitempty"`
 	// Requested counts the requests, and Served those that a finished run has covered.
 	Requested uint64 `json:"requested,omitempty"`
 	Served    uint64 `json:"served,omitempty"`
@@ -50,11 +52,12 @@ type lease struct {
 	Released bool `json:"released,omitempty"`
 }
 
-// resume continues the unfinished run of an earlier lease. The accept option holds only for the version of
-// the document for which it was given.
+// resume continues the unfinished run of an earlier lease. Accept and announce hold only for the version of
+// the document for which they were given.
 func (l *lease) resume(earlier *lease) {
 	l.Options = earlier.Options
 	l.Options.Accept = l.Options.Accept && earlier.Version == l.Version
+	l.Options.Announce = l.Options.Announce && l.Options.Accept
 	if !earlier.Released {
 		l.Takeovers = earlier.Takeovers + 1
 	}

@@ -48,6 +48,7 @@ func (s *Service) claim(ctx context.Context, sync *stored) (*leasedRun, error) {
 		if r.Lease != nil {
 			l.resume(r.Lease)
 		}
+		r.lapse(sync.Version)
 		l.Options = *l.Options.with(r.Request)
 		r.Lease, r.Request = l, nil
 		return nil
@@ -74,9 +75,10 @@ func (l *leasedRun) holding(ctx context.Context, change func(*record)) error {
 // the next node to claim it resumes the run.
 func (l *leasedRun) perform(ctx context.Context) {
 	log := l.config.Logger.With("sync", l.sync.Name)
-	result := &Run{Started: l.conn.Now().UTC(), Node: l.config.Node, Mode: ModeFull}
+	result := &Run{Started: l.conn.Now().UTC(), Node: l.config.Node, Mode: ModeFull, Model: l.sync.model}
 	job := &Job{
 		Spec: l.sync.Spec, Version: l.sync.Version, Reloaded: l.sync.Reloaded, State: l.sync.stateID(), Options: l.lease.Options, Log: log,
+		Revisions: l.config.Revisions,
 	}
 	begun := time.Now()
 	failure := l.whileLeased(ctx, func(ctx context.Context) (err error) {

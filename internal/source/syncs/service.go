@@ -24,6 +24,8 @@ type Config struct {
 	// Lease is how long after its last renewal another node takes a run over. Default: 10 s.
 	Lease  time.Duration
 	Logger *slog.Logger
+	// Revisions asks the nodes how far they are. Without it, the runs of a model's sync fail.
+	Revisions func(context.Context) (Revisions, error)
 }
 
 // Service runs and manages the stored syncs. Run and Preview are for nodes; the other methods
@@ -121,14 +123,24 @@ func (s *Service) Request(ctx context.Context, actor control.Actor, name string,
 	if err != nil {
 		return nil, err
 	}
+	if err := sync.checkAnnounce(options); err != nil {
+		return nil, err
+	}
 	entry := &control.Entry{Action: "syncs.run", Items: []control.Item{{Kind: Kind, Name: name}}}
 	if options != (RunOptions{}) {
 		entry.Detail = fmt.Sprintf("full: %t, accept: %t, resend: %t", options.Full, options.Accept, options.Resend)
 	}
+	if options.Announce {
+		entry.Detail += ", announce: true"
+	}
 	var r *record
 	err = s.control.Audited(ctx, actor, entry, func() (err error) {
 		r, err = s.edit(ctx, sync, func(r *record) error {
+			r.lapse(sync.Version)
 			r.Request = options.with(r.Request)
+			if sync.model != "" {
+				r.RequestVersion = sync.Version
+			}
 			r.Requested++
 			return nil
 		})
@@ -170,4 +182,13 @@ func clip(text string) string {
 		return strings.ToValidUTF8(text[:errorMax], "") + "..."
 	}
 	return text
+}
+
+// JoinWarnings returns the warning of a run, short enough to be stored.
+func JoinWarnings(warnings []string) string {
+	clipped := make([]string, len(warnings))
+	for i, warning := range warnings {
+		clipped[i] = clip(warning)
+	}
+	return strings.Join(clipped, "; ")
 }

@@ -51,6 +51,31 @@ const (
 	ModeIncremental Mode = "incremental"
 )
 
+// Silence is why none of the changes of a model's run fires a trigger.
+type Silence string
+
+// The reasons.
+const (
+	SilentFirst     Silence = "first"
+	SilentRestored  Silence = "restored"
+	SilentRequested Silence = "requested"
+	SilentResumed   Silence = "resumed"
+	SilentEdited    Silence = "edited"
+	SilentColumns   Silence = "columns"
+)
+
+// Explain returns the reason as a clause.
+func (s Silence) Explain() string {
+	return map[Silence]string{
+		SilentFirst:     "it is the model's first load",
+		SilentRestored:  "it is the first run after a restore",
+		SilentRequested: "it had --accept or --resend",
+		SilentResumed:   "an earlier silent run did not finish",
+		SilentEdited:    "the sync is new or was edited",
+		SilentColumns:   "the table's columns have changed",
+	}[s]
+}
+
 // Status describes one stored sync.
 type Status struct {
 	Name        string    `json:"name"`
@@ -75,30 +100,41 @@ type Run struct {
 	Node      string    `json:"node"`
 	Mode      Mode      `json:"mode"            enum:"full,incremental"`
 	Rows      int64     `json:"rows"            doc:"Rows read, of all tables."`
-	People    int64     `json:"people"          doc:"Users with a row in the main table."`
+	People    int64     `json:"people"          doc:"Users with a row in the main table, or the usable rows of a model."`
 	Updated   int64     `json:"updated"`
 	Unchanged int64     `json:"unchanged"       doc:"Users who were not sent, including erased ones."`
-	Removed   int64     `json:"removed"         doc:"Users whose traits were unset because their row is gone."`
+	Removed   int64     `json:"removed"         doc:"Users whose traits were unset because their row is gone, or the rows that a model lost."`
 	Bad       int64     `json:"bad"             doc:"Unusable rows and users. The node logs the first ones."`
 	Orphans   int64     `json:"orphans"         doc:"Keys of a list that have no row in the main table."`
 	Imported  int64     `json:"imported,omitempty" doc:"Updates that fire no trigger: those of a first run, a new column, an edit or a resend."`
-	Warning   string    `json:"warning,omitempty" doc:"Columns that the definitions spell differently."`
+	Warning   string    `json:"warning,omitempty" doc:"Columns that the definitions spell differently or misread. For a model, also its first bad rows."`
 	Error     string    `json:"error,omitempty"`
 	Code      Code      `json:"code,omitempty"  enum:"source_changed,bad_rows,source_unknown,not_sent,failed"`
+
+	Model      string  `json:"model,omitempty"      doc:"The model that the run loads. The counts are then of its rows."`
+	Silent     Silence `json:"silent,omitempty"     enum:"first,restored,requested,resumed,edited,columns" doc:"Why none of the model's changes fires a trigger."`
+	MassChange bool    `json:"massChange,omitempty" doc:"The run was held for a change that would fire many triggers, so announce applies."`
 }
 
 // RunOptions change one run. Each of them makes it a full run.
 type RunOptions struct {
 	Full   bool `json:"full,omitempty"   doc:"Read all rows although the sync has a cursor."`
-	Accept bool `json:"accept,omitempty" doc:"Proceed although a table lost a column or most of its rows."`
+	Accept bool `json:"accept,omitempty" doc:"Proceed although a table lost a column or most of its rows, or a model's load is held. A model's run then fires no trigger."`
 	Resend bool `json:"resend,omitempty" doc:"Send unchanged values too, which overwrites newer ones. It fires no trigger."`
+
+	Announce bool `json:"announce,omitempty" doc:"With accept, for a model: let the held change fire triggers."`
 }
 
+// with returns the options of one run that serves two requests. If one of them accepts a change silently, so does the run.
 func (o RunOptions) with(other *RunOptions) *RunOptions {
-	if other != nil {
-		o = RunOptions{o.Full || other.Full, o.Accept || other.Accept, o.Resend || other.Resend}
+	if other == nil {
+		return &o
 	}
-	return &o
+	silent := (o.Accept && !o.Announce) || (other.Accept && !other.Announce)
+	return &RunOptions{
+		Full: o.Full || other.Full, Accept: o.Accept || other.Accept, Resend: o.Resend || other.Resend,
+		Announce: (o.Announce || other.Announce) && !silent,
+	}
 }
 
 // stored is a sync's document, as far as scheduling and the status need it.

@@ -13,4 +13,7 @@
 // sync on a node, keeps the ledger in JetStream, and can read by a cursor column. That ledger has
 // 65,536 pages by the hash of the key, so an incremental run reads and writes only the pages of its rows. A
 // token in its head fences a run that has lost its lease.
+//
+// A stored sync can load a model instead. It then needs no ledger, because it compares its table with the
+// stored rows: see model_run.go.
 package traitsync

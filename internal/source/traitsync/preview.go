@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/modelload"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -36,6 +39,9 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	}
 	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}, Entity: s.Entity}, limit: limit, table: &f.People}
 	f.People.Warn = func(message string) { p.Warnings = append(p.Warnings, message) }
+	if s.Model != "" {
+		p.beginModel(s.Model)
+	}
 	if s.Cursor != "" {
 		f.People.Cursor = &source.Cursor{Column: s.Cursor}
 	}
@@ -44,6 +50,9 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 		return nil, err
 	}
 	p.Columns = append(p.Columns, missingFrom(p.Columns, names)...)
+	if !p.More || !f.People.Schemaless() { // otherwise later rows may have more columns
+		p.Source.Columns = p.Columns
+	}
 	if s.Cursor != "" && len(p.Rows) > 0 && !p.positioned {
 		p.Warnings = append(p.Warnings, "none of these rows has "+cursorValues+" in the cursor column "+s.Cursor)
 	}
@@ -55,6 +64,31 @@ type previewer struct {
 	table        *source.Table
 	limit, bytes int
 	positioned   bool // a row had a cursor value
+
+	// These are set for a model.
+	keyColumn string
+	text      modelload.TextColumns
+}
+
+// beginModel makes the preview read the rows of a model.
+func (p *previewer) beginModel(name string) {
+	p.Model, p.keyColumn = name, modelload.KeyColumn(p.table)
+	p.text = make(modelload.TextColumns)
+	p.Source.IsText = p.text.Has
+	p.table.OfModel = true
+	p.table.Warn = func(message string) { p.Warnings = append(p.Warnings, modelload.ForSync(message)) }
+}
+
+// modelCells returns a row's cells with that of its key.
+func (p *previewer) modelCells(row *source.Row, cells []cell) []cell {
+	decoded := model.DecodeRow(string(row.Object))
+	delete(decoded, p.keyColumn)
+	p.text.Note(decoded)
+	if p.keyColumn == "" {
+		return cells
+	}
+	cells = slices.DeleteFunc(cells, func(c cell) bool { return c.name == p.keyColumn })
+	return slices.Insert(cells, 0, cell{name: p.keyColumn, value: appendString(nil, string(row.Key))})
 }
 
 func (p *previewer) add(row source.Row) error {
@@ -71,6 +105,9 @@ func (p *previewer) add(row source.Row) error {
 	var cells []cell
 	if row.Bad == nil {
 		cells, row.Bad = rowCells(row.Object)
+	}
+	if row.Bad == nil && p.Model != "" {
+		cells = p.modelCells(&row, cells)
 	}
 	if row.Bad != nil {
 		out.Error = row.Place.In(p.table) + ": " + row.Bad.Error()

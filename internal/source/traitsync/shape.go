@@ -112,7 +112,22 @@ const shrunkMin = 100
 // next returns the shape to store for this run, or [ErrShape]. A table that is being reloaded looks empty,
 // and a renamed column is missing: syncing either would remove all users from their audiences.
 func (s shape) next(found shape, accept bool) (shape, error) {
-	var wrong []string
+	if wrong := s.losses(found); len(wrong) > 0 && !accept {
+		return s, fmt.Errorf("%w: %s", ErrShape, strings.Join(wrong, "; "))
+	}
+	found.Gone = missingFrom(found.Names, slices.Concat(s.Names, s.Gone))
+	slices.Sort(found.Gone)
+	found.Gone = slices.Compact(found.Gone)
+	found.LastRun = s.LastRun
+	found.NewRows = s.NewRows || s.Entity != found.Entity || s.Rows == nil && s.LegacyRun.IsZero()
+	if s.Rows != nil {
+		found.NewNames = missingFrom(missingFrom(s.NewNames, s.Names), found.Names)
+	}
+	return found, nil
+}
+
+// losses describes the columns and rows that the tables have lost since the previous run.
+func (s shape) losses(found shape) (wrong []string) {
 	lost := missingFrom(found.Names, s.Names)
 	if len(lost) > 0 {
 		wrong = append(wrong, "missing columns: "+strings.Join(lost, ", "))
@@ -125,18 +140,7 @@ func (s shape) next(found shape, accept bool) (shape, error) {
 			wrong = append(wrong, fmt.Sprintf("%d users had a value for %s, and now %d do", before, name, now))
 		}
 	}
-	if len(wrong) > 0 && !accept {
-		return s, fmt.Errorf("%w: %s", ErrShape, strings.Join(wrong, "; "))
-	}
-	found.Gone = missingFrom(found.Names, append(lost, s.Gone...))
-	slices.Sort(found.Gone)
-	found.Gone = slices.Compact(found.Gone)
-	found.LastRun = s.LastRun
-	found.NewRows = s.NewRows || s.Entity != found.Entity || s.Rows == nil && s.LegacyRun.IsZero()
-	if s.Rows != nil {
-		found.NewNames = missingFrom(missingFrom(s.NewNames, s.Names), found.Names)
-	}
-	return found, nil
+	return wrong
 }
 
 // tableLosses describes one table's losses, apart from the columns already reported.

@@ -39,7 +39,8 @@ func classify(err error) error {
 	with := func(code syncs.Code, remedy string) error {
 		return &syncs.RunError{Code: code, Err: fmt.Errorf("%w; %s", err, remedy)}
 	}
-	switch {
+	switch _, classified := errors.AsType[*syncs.RunError](err); {
+	case classified:
 	case errors.Is(err, ErrShape):
 		return with(syncs.CodeSourceChanged, "nothing was sent; if the change is intended, run the sync once with accept")
 	case errors.Is(err, ErrBadRows):
@@ -66,9 +67,6 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 	if r.spec, err = decodeSpec(job.Spec); err == nil {
 		err = r.spec.check(true) // an operator's NATS client can store any document
 	}
-	if err == nil && r.spec.Model != "" {
-		err = errors.New("this build cannot load a model yet")
-	}
 	if err == nil && r.spec.Entity != "" {
 		err = syncs.AwaitEntity(ctx, conn.NATS(), r.spec.Entity, r.spec.Owner, func(message string) { job.Log.Warn("a sync names no owner", "detail", message) })
 	}
@@ -86,6 +84,9 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 	})
 	if r.store, err = takePageStore(ctx, conn, job.State); err != nil {
 		return err
+	}
+	if r.spec.Model != "" {
+		return r.loadModel(ctx, out)
 	}
 	from, err := r.from()
 	if err != nil {

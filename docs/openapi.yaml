@@ -480,6 +480,9 @@ components:
           type: string
         kind:
           type: string
+        model:
+          $ref: "#/components/schemas/ModelsStatus"
+          description: The columns, size and last load of a model.
         name:
           description: The display name.
           type: string
@@ -1735,6 +1738,7 @@ components:
             - entity
             - cap
             - consent
+            - model
           type: string
         name:
           description: The display name.
@@ -4316,6 +4320,151 @@ components:
         - then
         - member
         - changes
+      type: object
+    ModelDetail:
+      additionalProperties: false
+      properties:
+        bytes:
+          description: The size of the ids and the rows.
+          format: int64
+          type: integer
+        columns:
+          description: All that loads have brought, also those that no row has any more.
+          items:
+            type: string
+          type: array
+        ids:
+          description: The paths at which events name a row.
+          items:
+            type: string
+          type: array
+        loadedAt:
+          description: When a load last changed the rows. Absent before the first.
+          format: date-time
+          type: string
+        matches:
+          description: For each id path that recent events have. It may be a minute old.
+          items:
+            $ref: "#/components/schemas/ModelsIDMatch"
+          type: array
+        name:
+          type: string
+        properties:
+          description: The values of each column.
+          items:
+            $ref: "#/components/schemas/JournalProperty"
+          type: array
+        rows:
+          format: int64
+          type: integer
+        sampled:
+          description: The rows on which properties is based.
+          format: int64
+          type: integer
+        sync:
+          description: The stored sync that loads it.
+          type: string
+      required:
+        - sampled
+        - properties
+        - matches
+        - name
+        - ids
+        - columns
+        - rows
+        - bytes
+      type: object
+    ModelsIDMatch:
+      additionalProperties: false
+      properties:
+        eventNames:
+          description: The names of those events, the most frequent first.
+          items:
+            type: string
+          type: array
+        events:
+          description: The sampled events that have an id there.
+          format: int64
+          type: integer
+        example:
+          description: An id that finds no row.
+          type: string
+        path:
+          type: string
+        rowExample:
+          description: "The id of a row: one that resembles the example, if there is one."
+          type: string
+        unmatched:
+          description: Those of them with an id that finds no row.
+          format: int64
+          type: integer
+      required:
+        - path
+        - events
+        - unmatched
+        - eventNames
+      type: object
+    ModelsList:
+      additionalProperties: false
+      properties:
+        models:
+          items:
+            $ref: "#/components/schemas/ModelsStatus"
+          type: array
+      required:
+        - models
+      type: object
+    ModelsRow:
+      additionalProperties: false
+      properties:
+        id:
+          type: string
+        model:
+          type: string
+        row:
+          additionalProperties: {}
+          description: Its cells by column. An empty cell is absent.
+          type: object
+      required:
+        - model
+        - id
+        - row
+      type: object
+    ModelsStatus:
+      additionalProperties: false
+      properties:
+        bytes:
+          description: The size of the ids and the rows.
+          format: int64
+          type: integer
+        columns:
+          description: All that loads have brought, also those that no row has any more.
+          items:
+            type: string
+          type: array
+        ids:
+          description: The paths at which events name a row.
+          items:
+            type: string
+          type: array
+        loadedAt:
+          description: When a load last changed the rows. Absent before the first.
+          format: date-time
+          type: string
+        name:
+          type: string
+        rows:
+          format: int64
+          type: integer
+        sync:
+          description: The stored sync that loads it.
+          type: string
+      required:
+        - name
+        - ids
+        - columns
+        - rows
+        - bytes
       type: object
     OutboundPreview:
       additionalProperties: false
@@ -10508,6 +10657,199 @@ paths:
       summary: List, check or count the members of audiences
       x-scope: lookup
       x-unknown-fields: warn
+  /v1/models:
+    get:
+      description: Their documents are at `/v1/definitions/model:NAME`. On NATS, this query is `usher.admin.models`.
+      operationId: ask-models
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ModelsList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the models with their columns, size and last load
+      x-scope: read
+  /v1/models/{name}:
+    get:
+      description: On NATS, this query is `usher.admin.model`.
+      operationId: ask-model
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ModelDetail"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get the values of a model's columns, and how many recent events find no row
+      x-scope: read
+  /v1/models/{name}/rows/{id}:
+    get:
+      description: On NATS, this query is `usher.admin.model-row`.
+      operationId: ask-model-row
+      parameters:
+        - in: path
+          name: id
+          required: true
+          schema:
+            type: string
+        - description: The model.
+          in: path
+          name: name
+          required: true
+          schema:
+            description: The model.
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ModelsRow"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get one current row of a model
+      x-scope: read
   /v1/page:
     post:
       description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.

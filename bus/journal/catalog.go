@@ -282,6 +282,17 @@ func (n *Named) add(ev *Event) {
 }
 
 func (p *Property) add(value json.RawMessage) {
+	p.addKind(value)
+	if value[0] == 'n' {
+		return
+	}
+	if _, known := p.values[string(value)]; known || len(p.values) < catalogValuesMax {
+		p.values[string(value)]++
+	}
+}
+
+// addKind counts a value without keeping its text.
+func (p *Property) addKind(value json.RawMessage) {
 	p.read++
 	kind := "number"
 	switch value[0] {
@@ -305,9 +316,6 @@ func (p *Property) add(value json.RawMessage) {
 		kind = "mixed"
 	}
 	p.Kind = kind
-	if _, known := p.values[string(value)]; known || len(p.values) < catalogValuesMax {
-		p.values[string(value)]++
-	}
 }
 
 // finish computes the counts and shares; each counted event stands for scale events.
@@ -321,15 +329,20 @@ func (n *Named) finish(from, to int64, scale float64) {
 		n.Curve = append(n.Curve, scaled(count, scale))
 	}
 	n.seen = nil
-	n.Properties = []Property{}
-	for _, name := range slices.Sorted(maps.Keys(n.by)) {
-		p := n.by[name]
-		p.Share, p.Distinct, p.Values = float64(p.read)/float64(n.Sampled), len(p.values), []Value{}
+	n.Properties = summarize(n.by, n.Sampled, float64(n.Count)/float64(n.Sampled))
+}
+
+// summarize finishes the properties of a sample, and puts the most common first. Each sampled object stands for scale.
+func summarize(byName map[string]*Property, sampled int, scale float64) []Property {
+	properties := []Property{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		p := byName[name]
+		p.Share, p.Distinct, p.Values = float64(p.read)/float64(sampled), len(p.values), []Value{}
 		frequent := slices.SortedFunc(maps.Keys(p.values), func(a, b string) int { return cmp.Or(cmp.Compare(p.values[b], p.values[a]), cmp.Compare(a, b)) })
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})
 		}
-		p.Spelled = p.spellings(float64(n.Count) / float64(n.Sampled))
+		p.Spelled = p.spellings(scale)
 		if len(p.numbers) > 0 {
 			p.Least, p.Most = new(slices.Min(p.numbers)), new(slices.Max(p.numbers))
 		}
@@ -340,9 +353,10 @@ func (n *Named) finish(from, to int64, scale float64) {
 				p.Spread[min(at, catalogCurve-1)] += 1 / float64(len(p.numbers))
 			}
 		}
-		n.Properties = append(n.Properties, *p)
+		properties = append(properties, *p)
 	}
-	slices.SortStableFunc(n.Properties, func(a, b Property) int { return cmp.Compare(b.Share, a.Share) })
+	slices.SortStableFunc(properties, func(a, b Property) int { return cmp.Compare(b.Share, a.Share) })
+	return properties
 }
 
 // rejected summarizes the recently rejected messages by reason, latest first.

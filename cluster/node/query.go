@@ -18,7 +18,8 @@ func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
 		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.refusedQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
 		s.backendPublicProfileQuery(), s.nearMissQuery(), s.recordsQuery(),
-		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery(), s.identityQuery())
+		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery(), s.identityQuery(),
+		s.modelsQuery(), s.modelQuery(), s.modelRowQuery())
 }
 
 // firstQueries are those of the first release, which have subjects of their own.

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/repeats"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
+	"github.com/usher-audiences/usher/internal/report/models"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -22,7 +23,7 @@ const sampleAgeMax = 24 * time.Hour
 // sample holds what the checks need to know of the latest events. It implements logsample.Observer.
 type sample struct {
 	revision uint64         // of the definitions
-	decoder  *rules.RuleSet // has only the entities
+	decoder  *rules.RuleSet // has only the entities and the models
 	uses     []use
 	since    time.Time // earlier events are ignored
 	events   int
@@ -36,6 +37,9 @@ type sample struct {
 	delays  *delays
 	orders  *orders
 	echoes  echoes
+	// ids has what eventIDs finds at the models' paths.
+	ids      models.Sample
+	eventIDs func(*rules.Event, func(path string, ids []string))
 	// sightings checks the definitions that aggregate, and reading finds the values that any of them misreads.
 	sightings, reading *rules.Sightings
 }
@@ -83,14 +87,14 @@ func (s *sample) Begin(site logsample.Site) error {
 	s.traffic = newTraffic(placeholders)
 	s.delays = newDelays(site.Idle)
 	s.revision, s.since = site.Revision, site.Now.Add(-sampleAgeMax)
-	var entities []audience.Versioned
+	var declarations []audience.Versioned
 	var active, aggregating []*audience.Definition
 	for _, d := range site.Definitions {
 		if d.Status == audience.Paused {
 			continue
 		}
-		if d.Entity != nil {
-			entities = append(entities, audience.Versioned{Definition: d, Version: 1})
+		if d.Entity != nil || d.Model != nil {
+			declarations = append(declarations, audience.Versioned{Definition: d, Version: 1})
 		}
 		uses, aggregates, session := usesOf(d)
 		s.uses = append(s.uses, uses...)
@@ -104,10 +108,11 @@ func (s *sample) Begin(site logsample.Site) error {
 	}
 	s.traits = ruleTraitsOf(active)
 	var err error
-	if s.decoder, err = rules.Compile(0, entities); err != nil {
+	if s.decoder, err = rules.Compile(0, declarations); err != nil {
 		return err
 	}
 	s.sightings, s.reading = s.decoder.Sightings(aggregating), s.decoder.SecondReading(active)
+	s.eventIDs = s.decoder.EventIDs()
 	s.reading.IgnoreStrays()
 	s.reading.LinkCalls(site.LinkCalls)
 	return nil
@@ -178,6 +183,7 @@ func (s *sample) Add(m *partition.Message) {
 	s.delays.add(ev, name, at)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.echoes.add(ev, m.Payload, at)
+	s.eventIDs(ev, func(path string, ids []string) { s.ids.Add(path, name.name, ids) })
 	s.sightings.Event(ev, at.UnixMilli())
 	s.reading.Event(ev, at.UnixMilli())
 }
@@ -196,7 +202,7 @@ func (s *sample) addUpdate(m *partition.Message, at time.Time) {
 
 // findings includes misread, which are the misreadings of s.reading.
 func (s *sample) findings(misread audience.Diagnostics) []finding {
-	found := slices.Concat(misreadings(misread), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
+	found := slices.Concat(misreadings(misread), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses, s.decoder))
 	found = append(found, s.delays.findings(s.uses, s.readSession)...)
 	for _, w := range s.sightings.MixedCurrencies() {
 		found = append(found, findingOf(checkEvents, &w))

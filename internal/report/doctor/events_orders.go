@@ -101,10 +101,10 @@ func deduplicated(a, b *rules.Event) bool {
 	return sameDedupID || sameMessage
 }
 
-func (o *orders) findings(uses []use) (found []finding) {
+func (o *orders) findings(uses []use, decoder *rules.RuleSet) (found []finding) {
 	for _, name := range slices.SortedFunc(maps.Keys(o.repeated), func(a, b eventName) int { return cmp.Compare(a.name, b.name) }) {
 		r, event := o.repeated[name], audience.ClipWord(name.name)
-		affects := affected(uses, func(u *use) bool { return u.counts && u.selects(name) && r.matchesBoth(u.match) })
+		affects := affected(uses, func(u *use) bool { return u.counts && u.selects(name) && r.matchesBoth(u.match, decoder) })
 		f := eventsWarning("orders",
 			fmt.Sprintf("both a page and a server send %q with the same %s, so it counts twice (orders: %s)", event, r.property, &r.occurrences),
 			fmt.Sprintf("drop the page's with `usher keys update KEY --server-only %q`, or set `--deduplicate-by %s` on both keys", event, r.property), affects)
@@ -118,9 +118,9 @@ func (o *orders) findings(uses []use) (found []finding) {
 }
 
 // matchesBoth reports whether a match, whose where may tell the senders apart, takes both copies of some order.
-func (r *repeatedOrders) matchesBoth(m *audience.Match) bool {
+func (r *repeatedOrders) matchesBoth(m *audience.Match, decoder *rules.RuleSet) bool {
 	matches := func(ev *rules.Event) bool {
-		s := rules.NewSightings([]*audience.Definition{{When: &audience.Count{Match: *m}}})
+		s := decoder.Sightings([]*audience.Definition{{When: &audience.Count{Match: *m}}})
 		s.Event(ev, r.latest.UnixMilli())
 		return len(s.Findings()) == 0
 	}

@@ -26,7 +26,7 @@ type scopedTrait struct{ scope, path string }
 // ruleTraits has the traits that rules read and that pages can reach. A value is true once a sync is known to supply it.
 type ruleTraits map[scopedTrait]bool
 
-// ruleTraitsOf leaves out carried fields, which ignore pages unless they ask for their values.
+// ruleTraitsOf leaves out carried fields and the ids of models' rows, which ignore pages unless they ask for their values.
 func ruleTraitsOf(definitions []*audience.Definition) ruleTraits {
 	reachable := map[string]bool{"": true}
 	for _, d := range definitions {
@@ -39,7 +39,14 @@ func ruleTraitsOf(definitions []*audience.Definition) ruleTraits {
 		if !reachable[d.Scope] {
 			continue
 		}
+		var ignoresPages audience.Condition // the source of an id, which follows its keyword
 		audience.Walk(d.When, func(c audience.Condition) {
+			if rows, ok := c.(*audience.ModelRows); ok && !rows.FromPages {
+				ignoresPages = rows.ID.Of
+			}
+			if c == ignoresPages {
+				return
+			}
 			for _, read := range audience.TraitsRead(c) {
 				traits[scopedTrait{d.Scope, read.Path}] = false
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
+	"github.com/usher-audiences/usher/internal/report/models"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -54,6 +55,7 @@ type siteReport struct {
 	definitions []*audience.Definition
 	resources   []control.Resource
 	findings    []finding
+	matches     map[string][]models.IDMatch // by model
 }
 
 // finding is a [bus.Finding] with the definitions and resources that it affects.
@@ -67,7 +69,7 @@ func NewSite(svc *control.Service) *Site {
 	return &Site{control: svc, turn: semaphore.NewWeighted(1)}
 }
 
-// Examine returns the findings of the checks "definitions", "events" and "keys".
+// Examine returns the findings of the checks "definitions", "events", "keys" and "models".
 func (s *Site) Examine(ctx context.Context) []bus.Finding { return s.findings(ctx, new(sample)) }
 
 // ExamineAll is the function [Examine] for a node, which has a connection and destinations already.
@@ -236,6 +238,9 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 		r.findings = append(r.findings, latest.findings(misread)...)
 		r.findings = append(r.findings, r.keyFindings(ctx, conn, s.control.Kinds(), installation.Partitions, latest)...)
 		r.findings = append(r.findings, latest.echoes.findings(ctx, conn)...)
+	}
+	if err := r.examineModels(ctx, conn.Definitions(), &manifest, &latest.ids); err != nil {
+		r.findings = append(r.findings, notChecked(checkModels, err))
 	}
 	return r, nil
 }

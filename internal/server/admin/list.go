@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/bus"
@@ -10,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/report/models"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -54,6 +56,8 @@ type Document struct {
 	Text    string `json:"text,omitempty" doc:"The canonical form, without comments."`
 
 	Schedule *schedule.Status `json:"schedule,omitempty" doc:"The dates of an audience, within those of the one that it follows."`
+
+	Model *models.Status `json:"model,omitempty" doc:"The columns, size and last load of a model."`
 }
 
 // List implements [Installation].
@@ -95,6 +99,9 @@ func (d *Direct) List(ctx context.Context, q *Query) (*Listing, error) {
 	if q.Name != "" && len(listing.Documents) == 0 {
 		return nil, fmt.Errorf("%s: %w", q.Name, bus.ErrUnknownAudience)
 	}
+	if err := d.describeModels(ctx, listing, &manifest, definitions); err != nil {
+		return nil, err
+	}
 	if q.History {
 		if listing.Incomplete, err = Gaps(ctx, d.conn, membership.AudienceKey(q.Name)); err != nil {
 			listing.HistoryError = err.Error()
@@ -104,6 +111,18 @@ func (d *Direct) List(ctx context.Context, q *Query) (*Listing, error) {
 		return listing, nil
 	}
 	return listing, d.listResources(ctx, listing, control.Ref{}, q.Format)
+}
+
+// describeModels adds the status of each listed model.
+func (d *Direct) describeModels(ctx context.Context, listing *Listing, manifest *bus.Manifest, definitions []*audience.Definition) error {
+	all, err := models.Read(ctx, d.svc, manifest, definitions)
+	for i := range all {
+		key := string(audience.ModelKey(all[i].Name))
+		if at := slices.IndexFunc(listing.Documents, func(doc Document) bool { return doc.Key == key }); at >= 0 {
+			listing.Documents[at].Model = &all[i]
+		}
+	}
+	return err
 }
 
 // Gaps returns the conditions with incomplete history of one definition, or of all for an empty key.

@@ -56,7 +56,7 @@ func (r *controlRoutes) addDefinitions() {
 
 type definitionSummary struct {
 	Key     string `json:"key" doc:"An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME."`
-	Kind    string `json:"kind" enum:"audience,attribute,entity,cap,consent"`
+	Kind    string `json:"kind" enum:"audience,attribute,entity,cap,consent,model"`
 	Name    string `json:"name,omitempty" doc:"The display name."`
 	Scope   string `json:"scope,omitempty" doc:"The entity to which an audience or attribute applies. Absent for users."`
 	Version uint64 `json:"version"`

@@ -58,6 +58,9 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		e.diff = newRuleDiff(e.set, rs)
 	}
 	diff := e.diff
+	// A sweep skips a stored state that a load spares. Evaluating it here could store other deadlines, and the state
+	// would then depend on whether its user was in memory.
+	spared := rs.Spares(e.state, e.set)
 	e.noteExpected(diff)
 	e.pruneLifecycles(diff)
 	diff.deleted = diff.deleted[:0]
@@ -92,7 +95,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		e.applyBackfill(b, inherited)
 	}
 	e.inherit(inherited, held)
-	if !e.state.known {
+	if !e.state.known || spared {
 		return
 	}
 	e.touchAll(diff.added)

@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -174,6 +175,26 @@ func TestOnlyTheFirstHundredIDsCount(t *testing.T) {
 const backInStock = `- audience: a
   when: {model: product, id: {last: product_id, of: A, where: {product_id.in_stock: false}, keep: 5, within: 1d}, where: {in_stock: true}}
 `
+
+// A sweep skips such a state, so a user in memory must end with the same one.
+func TestALoadOfOtherRowsChangesNoState(t *testing.T) {
+	t.Parallel()
+	u := newModelUser(t, `- audience: a
+  when: {model: product, id: {last: product_id, of: B, within: session}, where: {in_stock: true}}`)
+	u.send(`"properties":{"product_id":8}`)
+	load := u.loaded(true, "product", "7", `{"in_stock":true}`)
+	skipped, err := session.DecodeUnaffected("u", u.s.Encode(nil), load, session.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.change(load)
+	if _, err := skipped.Step(u.ev, rules.Input{Kind: rules.TickInput, At: u.now, Seq: u.seq}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := u.s.Encode(nil), skipped.Encode(nil); !bytes.Equal(got, want) {
+		t.Errorf("the state after the load: got %x, want %x", got, want)
+	}
+}
 
 func TestOnlyADirectLoadThatIsNewsHasTheCauseTraits(t *testing.T) {
 	t.Parallel()

@@ -76,6 +76,8 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 		b.value(b.joined.rules.values.attributes[c.Path], at)
 	case *audience.Formula:
 		b.value(&c.Value, at)
+	case *audience.ModelRows:
+		b.rowsID(c, at)
 	case *audience.Held:
 		at -= int64(c.For)
 	case *audience.Not:
@@ -101,6 +103,16 @@ func (b *influence) value(v *audience.Value, at int64) {
 	for _, input := range b.joined.rules.values.inputs(v) {
 		b.value(input.Value, at)
 	}
+}
+
+// rowsID looks at the value that names current rows.
+func (b *influence) rowsID(c *audience.ModelRows, at int64) {
+	trait, ofTrait := c.ID.Of.(*audience.Trait)
+	if !ofTrait || c.FromPages {
+		b.value(b.joined.rules.values.idOf(c), at)
+		return
+	}
+	b.sure = b.sure || !reflect.DeepEqual(b.holder.serverTrait(trait.Path), b.joined.serverTrait(trait.Path))
 }
 
 func (b *influence) changes(path string) bool {
@@ -174,6 +186,8 @@ func zoneTraitsOf(c audience.Condition) []string {
 		paths = appendZoneTraits(paths, &c.Comparison)
 	case *audience.AttributeRef:
 		paths = appendZoneTraits(paths, &c.Comparison)
+	case *audience.ModelRows:
+		paths = appendZoneTraits(paths, overRows(c))
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
 }

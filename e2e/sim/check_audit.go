@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -17,7 +18,8 @@ import (
 func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 	panicked := make(map[uint64]bool)
 	for i := range log {
-		panicked[log[i].Seq] = bytes.Contains(log[i].Payload, []byte(generate.PanicPrefix))
+		isEvent := len(log[i].Payload) <= rules.EventMax // a larger one gets no step as an event
+		panicked[log[i].Seq] = isEvent && bytes.Contains(log[i].Payload, []byte(generate.PanicPrefix))
 	}
 	return audit.Config{
 		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Levels: w.bus.Levels, Upgrades: w.upgrades(p),

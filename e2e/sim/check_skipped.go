@@ -19,7 +19,7 @@ func (w *world) unaffected() func(membership.UserKey, []byte, *rules.RuleSet, ru
 		skipped := probe.Unaffected(key, state, from, change)
 		if skipped {
 			w.faults["user skipped by a change"]++
-			w.checkSpared(probe, key, state, from, change)
+			w.checkSpared(key, state, from, change)
 		}
 		return skipped
 	}

@@ -3,7 +3,6 @@ package sim
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -261,11 +260,12 @@ func lines(diffs []audit.Difference) string {
 // String formats the case for a failure message.
 func (c *differentialCase) String() string {
 	var b strings.Builder
-	for _, revision := range slices.Sorted(maps.Keys(c.revisions)) {
+	for i := range c.log {
+		revision := c.applied[c.log[i].Seq]
 		for _, v := range c.revisions[revision] {
 			fmt.Fprintf(&b, "revision %d: %s\n", revision, describe(v))
 		}
-		if c.rows != nil {
+		if c.rows != nil && revision > 0 {
 			fmt.Fprintf(&b, "revision %d: rows %+v\n", revision, c.rows.audited()[revision])
 		}
 	}

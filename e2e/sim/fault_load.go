@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/audit"
@@ -15,8 +16,12 @@ import (
 // A sync stores a load only when every revision is complete. The runs do not wait for that, because an edit may race
 // with a load. So loads also overlap backfills, sweeps, stops and each other.
 
-// loadStream is the random stream of loads.
-const loadStream = 101
+const (
+	// loadStream is the random stream of loads.
+	loadStream = 101
+	// sparedSpan is for how many milliseconds checkSpared follows a user. It exceeds every drawn duration.
+	sparedSpan = 4 * 60 * 60 * 1000
+)
 
 // revisionRows is the content of the models in one revision.
 type revisionRows struct {
@@ -123,16 +128,39 @@ func (w *world) bindRows(set *rules.RuleSet) *rules.RuleSet {
 	return w.rows.asLoad(set, revision, w.rows[revision-1].Tables)
 }
 
-// checkSpared checks a user whom a load's sweep skips. If that is because their state names no changed row, the full
-// probe must agree. A load without the preceding rows gets the full probe.
-func (w *world) checkSpared(probe *session.Probe, key membership.UserKey, state []byte, from *rules.RuleSet, change rules.Input) {
+// checkSpared compares a user whom a load's sweep skips with one who gets the full evaluation, as under a load that
+// lacks the preceding rows. Their states may have other deadlines that change nothing, so it compares what follows.
+func (w *world) checkSpared(key membership.UserKey, state []byte, from *rules.RuleSet, change rules.Input) {
 	if !change.Rules.IsLoadAfter(from) {
 		return
 	}
 	w.faults["user skipped by a load"]++
-	change.Rules = w.rows.asLoad(change.Rules, change.Rules.Revision(), nil)
-	if !probe.Unaffected(key, state, from, change) {
-		detail := fmt.Sprintf("the full probe finds that the load of revision %d affects the user", change.Rules.Revision())
+	full := change
+	full.Rules = w.rows.asLoad(change.Rules, change.Rules.Revision(), nil)
+	later := rules.Input{Kind: rules.TickInput, At: change.At + sparedSpan, Seq: change.Seq + 1}
+	got := w.transitionsOf(key, state, change.Rules, later)
+	want := w.transitionsOf(key, state, from, full, later)
+	if !slices.Equal(got, want) {
+		detail := fmt.Sprintf("after the load of revision %d: got %q, want %q", change.Rules.Revision(), got, want)
 		w.alarms = append(w.alarms, audit.Difference{Kind: audit.Wrong, Register: "skipped " + string(key), Detail: detail})
 	}
+}
+
+// transitionsOf applies inputs to a stored state, and describes their transitions.
+func (w *world) transitionsOf(key membership.UserKey, state []byte, set *rules.RuleSet, inputs ...rules.Input) (all []string) {
+	s, err := session.DecodeUnaffected(key, state, set, w.userConfig())
+	if err != nil {
+		panic(fmt.Sprintf("sim: decode %q: %v", key, err))
+	}
+	ev := rules.NewEvaluator()
+	for _, in := range inputs {
+		out, err := s.Step(ev, in)
+		if err != nil {
+			panic(fmt.Sprintf("sim: step of %q: %v", key, err))
+		}
+		for _, t := range slices.Concat(out.Transitions, out.HeldOut) {
+			all = append(all, fmt.Sprintf("%s %s at %s by %s with %v", t.Kind, t.Audience, t.Position, t.Cause, t.Data))
+		}
+	}
+	return all
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// A revision stores its level as [Manifest.Evaluation], and the head record has the highest one. 0.8.0 accepts
-// at most 22 in both. So it runs beside this build until the installation is finalized, and refuses it afterwards.
+// A revision stores its level as [Manifest.Evaluation], and the head record has the highest one. An older release
+// accepts at most its own level in both. So it runs beside this build until the installation is finalized, and
+// refuses it afterwards.
 
 // evaluationMax is the highest evaluation of a manifest or head record that this build reads.
 const evaluationMax = max(int(level.Newest), rules.EvaluationVersion)
@@ -56,16 +57,19 @@ func (d *Definitions) Finalize(ctx context.Context) (Change, error) {
 
 // CheckNodes returns an error that wraps [ErrOlderNodes] and names them, unless every node supports the newest level.
 func (d *Definitions) CheckNodes(ctx context.Context) error {
-	older, err := d.conn.olderNodes(ctx)
+	older, err := d.conn.nodesBelow(ctx, level.Newest)
 	if err != nil || len(older) == 0 {
 		return err
 	}
 	return fmt.Errorf("%w: %s", ErrOlderNodes, strings.Join(older, ", "))
 }
 
-// olderNodes returns the sorted names of the nodes that do not support the newest level. It reads their records,
+// nodesBelow returns the sorted names of the nodes that do not support a level. It reads their records,
 // because a status that an older node has gathered lacks the others' levels.
-func (c *Conn) olderNodes(ctx context.Context) ([]string, error) {
+func (c *Conn) nodesBelow(ctx context.Context, at level.Level) ([]string, error) {
+	if at == level.Base { // the records of 0.8.0 name no level
+		return nil, nil
+	}
 	// Each heartbeat moves a record to the stream's end. Reading in that order might never finish, so list them first.
 	stream, err := c.js.Stream(ctx, bucketStream(subject.BucketMembers))
 	if err != nil {
@@ -85,7 +89,7 @@ func (c *Conn) olderNodes(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read a node's record: %w", err)
 		}
-		if node.Name != "" && node.MaxLevel < level.Newest { // a deleted or expired record is empty
+		if node.Name != "" && node.MaxLevel < at { // a deleted or expired record is empty
 			older = append(older, node.Name)
 		}
 	}

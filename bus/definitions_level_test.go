@@ -2,9 +2,12 @@ package bus_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -83,31 +86,73 @@ func TestOnlyFinalizeRaisesTheLevel(t *testing.T) {
 	}
 }
 
-func TestFinalizeRefusesOlderNodes(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, 1)
-	testserver.KeepBaseLevel(t, s.conn.NATS())
-	expectFinding := func(severity bus.Severity, about string) {
-		t.Helper()
-		got := s.conn.Health(t.Context())
-		if !slices.ContainsFunc(got, func(f bus.Finding) bool { return f.Severity == severity && f.About == about }) {
-			t.Errorf("got %+v, want a finding %q about %s", got, severity, about)
+// The records of a node of each release.
+const (
+	nodeOf080 = `{"name":"of-0.8.0","evaluation":22}`
+	nodeOf090 = `{"name":"of-0.9.0","evaluation":22,"maxLevel":23}`
+)
+
+// expectLevelFindings checks whether the installation's health asks to finalize, and which nodes it calls too old.
+func (s *site) expectLevelFindings(want ...string) {
+	s.t.Helper()
+	var got []string
+	for _, f := range s.conn.Health(s.t.Context()) {
+		asksToFinalize := f.Severity == bus.Note && f.About == "finalize"
+		namesNode := f.Severity == bus.Failure && strings.HasPrefix(f.About, "of-")
+		if asksToFinalize || namesNode {
+			got = append(got, f.About)
 		}
 	}
-	const old = `{"name":"old","evaluation":22}`
-	s.put(subject.BucketMembers, "new", `{"name":"new","evaluation":22,"maxLevel":23}`)
-	s.put(subject.BucketMembers, "old", old)
-	_, err := s.conn.Definitions().Finalize(t.Context())
-	if !errors.Is(err, bus.ErrOlderNodes) || !strings.HasSuffix(err.Error(), ": old") {
-		t.Errorf("got %v, want a refusal that names only the old node", err)
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		s.t.Errorf("got findings about %q, want %q", got, want)
 	}
-	s.expectLevels(level.Base)
-	expectFinding(bus.Note, "finalize")
+}
 
-	s.put(subject.BucketMembers, "old", "") // it has left
+func TestFinalizeRefusesOlderNodes(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		at       level.Level
+		keep     func(testing.TB, *nats.Conn)
+		findings []string
+	}{
+		{level.Base, testserver.KeepBaseLevel, []string{"finalize"}},
+		{level.Previous, testserver.KeepPreviousLevel, []string{"finalize", "of-0.8.0"}},
+	} {
+		s := newSite(t, 1)
+		c.keep(t, s.conn.NATS())
+		setOlder := func(of080, of090 string) {
+			s.put(subject.BucketMembers, "a", of080)
+			s.put(subject.BucketMembers, "b", of090)
+		}
+		s.put(subject.BucketMembers, "new", fmt.Sprintf(`{"name":"of-now","evaluation":22,"maxLevel":%d}`, level.Newest))
+		setOlder(nodeOf080, nodeOf090)
+		_, err := s.conn.Definitions().Finalize(t.Context())
+		if !errors.Is(err, bus.ErrOlderNodes) || !strings.HasSuffix(err.Error(), ": of-0.8.0, of-0.9.0") {
+			t.Errorf("at level %d: got %v, want a refusal that names only the old nodes", c.at, err)
+		}
+		s.expectLevels(c.at)
+		s.expectLevelFindings(c.findings...)
+
+		setOlder("", "") // they have left
+		s.finalize()
+		s.expectLevels(c.at, level.Newest)
+		s.expectLevelFindings()
+		setOlder(nodeOf080, nodeOf090)
+		s.expectLevelFindings("of-0.8.0", "of-0.9.0")
+	}
+}
+
+func TestEachRevisionKeepsItsLevelThroughTwoFinalizations(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.put(subject.BucketDefinitions, "rev.1", `{"revision":1,"evaluation":22}`)
+	_, err := s.conn.Definitions().TakeOver(t.Context())
+	testutil.Must(t, err)
+	s.put(subject.BucketDefinitions, "rev.2", `{"revision":2,"evaluation":23}`) // 0.9.0 has finalized
+	s.define(definition(t, "a", "X"))
 	s.finalize()
-	s.put(subject.BucketMembers, "old", old)
-	expectFinding(bus.Failure, "old")
+	s.expectLevels(level.Base, level.Base, level.Previous, level.Previous, level.Newest)
 }
 
 func TestAStopThatPassesAFinalizationKeepsTheActiveLevel(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/rules"
@@ -114,14 +113,14 @@ func (e *examination) level(ctx context.Context) {
 	e.levelOn(ctx, conn)
 }
 
-// levelOn reports an upgrade that is not finalized, and each node that is too old for a finalized installation.
+// levelOn reports an upgrade that is not finalized, and each node that is too old for the installation's level.
 func (e *examination) levelOn(ctx context.Context, conn *Conn) {
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	var older []string
 	at, err := conn.Definitions().Level(ctx)
-	if err == nil && at == level.Newest {
-		older, err = conn.olderNodes(ctx)
+	if err == nil {
+		older, err = conn.nodesBelow(ctx, at)
 	}
 	if err != nil {
 		e.add(Note, checkMembers, "level", "not checked: "+err.Error(), natsconf.ReadRemedy(err))

@@ -33,7 +33,7 @@ func (s *Service) invent(ctx context.Context, encoder *outbound.Encoder, key ush
 	if len(o.Data) > 0 && (json.Unmarshal(o.Data, &given) != nil || given == nil) {
 		return nil, control.Refusef(control.CodeInvalid, `data must be a JSON object, such as {"total": 12.5}`)
 	}
-	_, all, err := s.conn.Definitions().Current(ctx)
+	manifest, all, err := s.conn.Definitions().Current(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,9 @@ func (s *Service) invent(ctx context.Context, encoder *outbound.Encoder, key ush
 			entity = declared.Entity
 		}
 	}
-	out := &invention{entry: new(usher.Transition), examples: s.examples(ctx, encoder, carry, all)}
+	plan := example.NewPlan(carry, attributesRead(encoder, all), all)
+	plan.Level = manifest.Level()
+	out := &invention{entry: new(usher.Transition), examples: s.examples(ctx, encoder, plan)}
 	if out.attributes, err = withExamples(o.Attributes, out.examples.Attributes); err != nil {
 		return nil, err
 	}
@@ -97,8 +99,7 @@ func withExamples(given usher.Values, examples map[string]json.RawMessage) (ushe
 
 // examples invents the carried values, and the attributes that formulas read. It invents no address: the tester
 // says where a message goes.
-func (s *Service) examples(ctx context.Context, encoder *outbound.Encoder, carry []audience.Carried, all []*audience.Definition) *example.Values {
-	plan := example.NewPlan(carry, attributesRead(encoder, all), all)
+func (s *Service) examples(ctx context.Context, encoder *outbound.Encoder, plan *example.Plan) *example.Values {
 	values := plan.Invent(s.recorded(ctx, plan), time.Now().UnixMilli())
 	for _, address := range encoder.Addresses() {
 		for _, read := range address.Reads {

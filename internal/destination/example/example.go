@@ -6,6 +6,7 @@
 package example
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -35,6 +37,9 @@ type Values struct {
 
 // Plan is what it takes to compute some carried fields and attributes.
 type Plan struct {
+	// Level is the installation's, whose results a real message has. Zero is the newest.
+	Level level.Level
+
 	carry      []audience.Carried
 	attributes []string
 	defined    map[string]*audience.Definition // all attributes, by name
@@ -176,7 +181,7 @@ func (p *Plan) compile() *rules.RuleSet {
 	for i, d := range definitions {
 		versions[i] = audience.Versioned{Definition: d, Version: 1}
 	}
-	set, err := rules.Compile(1, versions)
+	set, err := rules.CompileAt(rules.EvaluationVersion, cmp.Or(p.Level, level.Newest), 1, versions)
 	if err != nil {
 		return nil
 	}

@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination/example"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -116,5 +118,22 @@ func TestDeepRecordedListsGiveASmallExample(t *testing.T) {
 	deep := named(t, "track", "Added", `{"x": `+strings.Repeat("[", 90)+"1"+strings.Repeat("]", 90)+`}`)
 	if got := invent(t, "carry: {x: {last: {formula: properties}, of: Added}}", nil, deep).Data["x"]; len(got) > 2000 {
 		t.Errorf("got %d bytes, want at most 2000", len(got))
+	}
+}
+
+// Vancouver's day begins at 07:00 UTC from level 23, and an hour later at level 22. The invented views are just before.
+func TestValuesHaveTheResultsOfTheInstallationsLevel(t *testing.T) {
+	t.Parallel()
+	all, err := rules.Parse("", []byte(definitions+"carry: {views: {event: Viewed, within: {this: day, tz: America/Vancouver}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := time.Date(2027, time.January, 3, 7, 0, 0, 0, time.UTC).UnixMilli() + 1
+	for at, want := range map[level.Level]string{level.Base: "2", level.Previous: "0"} {
+		plan := example.NewPlan(all[len(all)-1].Carry, nil, all)
+		plan.Level = at
+		if got := string(plan.Invent(nil, now).Data["views"]); got != want {
+			t.Errorf("at level %d: got %s views, want %s", at, got, want)
+		}
 	}
 }

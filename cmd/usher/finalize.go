@@ -58,15 +58,17 @@ an older release runs. It is safe to repeat or interrupt, and stops no node.`,
 
 func printFinalization(term *terminal, plan *control.Finalization) {
 	if plan.From == plan.To {
-		term.print("the installation already has level %d; there is nothing to finalize", plan.To)
+		term.print("the installation already has level %d, this build's highest; there is nothing to finalize", plan.To)
 		return
 	}
 	term.print("Finalizing raises the installation from level %d to %d:", plan.From, plan.To)
 	for _, change := range plan.Changes {
 		term.print("  * %s", change)
 	}
-	term.print("Mirrors get the entries and exits that this causes. Triggers send only reminders that were already waiting.")
-	term.print("The previous release then refuses the installation. Only a backup leads back: make one first, with `usher backup`.")
+	if plan.From.AwaitsCorrections() {
+		term.print("Mirrors get the entries and exits that this causes. Triggers send only reminders that were already waiting.")
+	}
+	term.print("Older releases then refuse the installation. Only a backup leads back: make one first, with `usher backup`.")
 }
 
 // finalize asks, stores the new level and waits until the nodes have applied it.

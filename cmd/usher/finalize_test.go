@@ -6,11 +6,13 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
 
-// serveUnfinalized starts a node on an installation that has the previous release's level.
+// serveUnfinalized starts a node on an installation that has the last release's level.
 func serveUnfinalized(t *testing.T, args ...string) *installation {
 	t.Helper()
 	data := t.TempDir()
@@ -18,7 +20,7 @@ func serveUnfinalized(t *testing.T, args ...string) *installation {
 	conn := server.Connect()
 	_, err := conn.Install(t.Context(), bus.Installation{Partitions: 2})
 	testutil.Must(t, err)
-	testserver.KeepBaseLevel(t, conn.NATS())
+	testserver.KeepPreviousLevel(t, conn.NATS())
 	server.Stop()
 	return serveOn(t, data, args...)
 }
@@ -54,5 +56,16 @@ func TestCommandsNameFinalizeUntilItHasRun(t *testing.T) {
 	expectNotices(0)
 	if out, _ := mustRun(t, "finalize", "--nats", in.url); !strings.Contains(out, "nothing to finalize") {
 		t.Errorf("repeated: got %q, want nothing to finalize", out)
+	}
+}
+
+func TestFinalizeAnnouncesTransitionsOnlyIfItCorrectsResults(t *testing.T) {
+	t.Parallel()
+	for from, want := range map[level.Level]bool{level.Base: true, level.Previous: false} {
+		out := newTranscript()
+		printFinalization(&terminal{out: out}, &control.Finalization{From: from, To: level.Newest})
+		if got := strings.Contains(out.String(), "entries and exits"); got != want {
+			t.Errorf("from level %d: got the announcement %t, want %t:\n%s", from, got, want, out)
+		}
 	}
 }

@@ -35,8 +35,11 @@ func (s *Service) PlanFinalize(ctx context.Context) (*Finalization, error) {
 		for i := range resources {
 			r := &resources[i]
 			spec, err := kind.Parse(r.Name, r.Spec)
-			if err == nil && spec.OnFinalize != "" { // the status of an invalid one says so
-				plan.Changes = append(plan.Changes, fmt.Sprintf("The %s %s %s.", r.Kind, r.Name, spec.OnFinalize))
+			if err != nil || spec.OnFinalize == nil { // the status of an invalid one says so
+				continue
+			}
+			if change := spec.OnFinalize(at); change != "" {
+				plan.Changes = append(plan.Changes, fmt.Sprintf("The %s %s %s.", r.Kind, r.Name, change))
 			}
 		}
 	}
@@ -49,8 +52,8 @@ func (s *Service) Finalize(ctx context.Context, actor Actor) (bus.Change, error)
 	return s.revise(ctx, actor, entry, s.conn.Definitions().Finalize)
 }
 
-// checkLevel refuses the resources that nodes of the previous release could not read, unless the installation is
-// finalized. The compiler does that for definitions.
+// checkLevel refuses the resources that need a later level than the installation has, because older nodes could not
+// read them. The compiler does that for definitions.
 func (s *Service) checkLevel(ctx context.Context, resources []*Document) error {
 	for _, r := range resources {
 		if r.Spec.CheckLevel == nil {

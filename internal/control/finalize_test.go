@@ -14,7 +14,12 @@ import (
 func leveledHook(file string, src []byte) (Spec, error) {
 	spec, err := hookKind().Parse(file, src)
 	if strings.Contains(string(src), `"form"`) {
-		spec.OnFinalize = "will send forms"
+		spec.OnFinalize = func(from level.Level) string {
+			if from.SendsForms() {
+				return ""
+			}
+			return "will send forms"
+		}
 	}
 	spec.CheckLevel = func(at level.Level) error {
 		if !at.HasModels() && strings.Contains(string(src), `"new"`) {
@@ -46,4 +51,17 @@ func TestFinalizingAdmitsNewWordsAndIsAuditedOnce(t *testing.T) {
 	}
 	f.expectActions("definitions.apply", "upgrade.finalize")
 	f.expect(f.request(hook("c", "new")), "hook/c added 1")
+}
+
+func TestFinalizingFromTheLastReleaseListsOnlyLaterChanges(t *testing.T) {
+	t.Parallel()
+	f := install(t)
+	f.kinds = Kinds{{Name: "hook", Parse: leveledHook}}
+	testserver.KeepPreviousLevel(t, f.conn.NATS())
+	f.expect(f.request(buyers, hook("a", "form")), "buyers added 1", "hook/a added 1")
+	plan, err := f.PlanFinalize(t.Context())
+	testutil.Must(t, err)
+	if want := level.Previous.Pending(); plan.From != level.Previous || !slices.Equal(plan.Changes, want) {
+		t.Errorf("got %+v, want level %d and the changes %q", plan, level.Previous, want)
+	}
 }

@@ -83,8 +83,9 @@ type Spec struct {
 	Feature string
 	// CheckLevel is set if the document has a word that older releases lack. It refuses a level without that word.
 	CheckLevel func(level.Level) error
-	// OnFinalize, if set, says how `usher finalize` changes what the resource does, such as "will send forms".
-	OnFinalize string
+	// OnFinalize, if set, says how finalizing an installation at a level changes what the resource does, such as
+	// "will send forms". The text is empty if nothing changes from that level.
+	OnFinalize func(from level.Level) string
 }
 
 // Kinds are the kinds of resource that a program knows.

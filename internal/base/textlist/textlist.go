@@ -54,4 +54,4 @@ func IsExpected(path, operator string) bool {
 }
 
 // UpgradeCaveat follows the advice to declare a list type, whose authors do not know the installation's level.
-const UpgradeCaveat = "on an upgraded installation, a stored sync accepts that type only after `usher finalize`"
+const UpgradeCaveat = "on an installation from 0.8.0 or older, a stored sync accepts that type only after `usher finalize`"

@@ -7,6 +7,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -44,11 +45,16 @@ func Resource() control.Kind {
 }
 
 // onFinalize returns [control.Spec.OnFinalize] for a destination or a channel.
-func onFinalize(cfg *preset.Config) string {
-	if WantsForm(cfg) {
+func onFinalize(cfg *preset.Config) func(level.Level) string {
+	if !WantsForm(cfg) {
+		return nil
+	}
+	return func(from level.Level) string {
+		if from.SendsForms() {
+			return ""
+		}
 		return "will send forms instead of JSON"
 	}
-	return ""
 }
 
 // LateFromMembers explains `from: members` on a destination that began without it.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -181,8 +182,12 @@ func TestFinalizeNamesWhatWillSendForms(t *testing.T) {
 		testutil.Must(t, err)
 		spec := docs.Resources[0].Spec
 		warned := len(spec.Warnings) == 1 && spec.Warnings[0].Lenient
-		if got := (result{named: spec.OnFinalize != "", warned: warned}); got != want {
+		isNamedAt := func(at level.Level) bool { return spec.OnFinalize != nil && spec.OnFinalize(at) != "" }
+		if got := (result{named: isNamedAt(level.Base), warned: warned}); got != want {
 			t.Errorf("got %+v, want %+v for\n%s", got, want, src)
+		}
+		if isNamedAt(level.Previous) {
+			t.Errorf("got a change from level 23, which already sends forms, for\n%s", src)
 		}
 	}
 }

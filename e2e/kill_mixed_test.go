@@ -190,7 +190,7 @@ func (m *mixedKilling) connect() *bus.Conn {
 func (m *mixedKilling) finalize() {
 	m.switchTo(usherBinary(m.t))
 	m.builds = []string{usherBinary(m.t)}
-	m.wantLevel(level.Base)
+	m.wantLevel(level.Previous)
 	args := []string{"finalize", "--yes", "--nats", m.url()}
 	m.interrupt(args)
 	mustRun(m.t, args...)

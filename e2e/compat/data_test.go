@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // TestStoredData has each release write a data directory and a backup, and
@@ -76,7 +77,7 @@ func testRollBackUpgrade(t *testing.T, r *release) {
 	n.run(t, "forget", "erased")
 	n.run(t, "finalize", "--yes")
 	n.stop(t)
-	if r == latest {
+	if r.evaluation == rules.EvaluationVersion {
 		wantReleaseRefuses(t, r, c, fmt.Sprint("evaluation ", level.Newest))
 	}
 

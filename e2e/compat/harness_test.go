@@ -19,6 +19,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -81,6 +82,7 @@ func (a artifact) path(t *testing.T) string {
 type release struct {
 	commit         string
 	evaluation     int
+	level          level.Level // of the installations that it creates, as this build reads them
 	source, binary artifact
 }
 
@@ -92,8 +94,9 @@ var (
 	release19 = newRelease("08352d8f", 19)
 	release20 = newRelease("22e106ff", 20)
 	release21 = newRelease("ea102a17", 21)
-	release22 = newRelease(program.LastRelease, 22)
-	latest    = release22
+	release22 = newRelease("059ec863", 22)
+	release23 = newRelease(program.LastRelease, 23)
+	latest    = release23
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -116,9 +119,10 @@ func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *rele
 	t.Helper()
 	selected := []*release{latest}
 	if *releases == "all" {
-		selected = []*release{release15, release16, release17, release18, release19, release20, release21, release22}
+		selected = []*release{release15, release16, release17, release18, release19, release20, release21, release22, release23}
 	}
-	eachOf(t, slices.DeleteFunc(selected, func(r *release) bool { return r.evaluation < oldest.evaluation }), test)
+	isOlder := func(r *release) bool { return r.evaluation < oldest.evaluation || r.level < oldest.level }
+	eachOf(t, slices.DeleteFunc(selected, isOlder), test)
 }
 
 // eachOf runs a parallel subtest for each of the given releases.
@@ -132,8 +136,9 @@ func eachOf(t *testing.T, list []*release, test func(*testing.T, *release)) {
 	}
 }
 
-func newRelease(commit string, evaluation int) *release {
-	r := &release{commit: commit, evaluation: evaluation}
+// newRelease takes the number that the release stores in a manifest: up to 22 its evaluation version, and then its level.
+func newRelease(commit string, stored int) *release {
+	r := &release{commit: commit, evaluation: min(stored, int(level.Base)), level: level.Of(stored)}
 	r.source = sync.OnceValues(func() (string, error) {
 		dir := filepath.Join(scratch, commit)
 		if err := program.CheckOut(root, commit, dir); err != nil {

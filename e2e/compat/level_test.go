@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/internal/base/level"
 )
 
-// finalize checks that no start or restore has finalized the installation, and does so.
-func finalize(t *testing.T, n *node) {
+// finalize checks that no start or restore has finalized the installation that a release has created, and does so.
+func finalize(t *testing.T, n *node, creator *release) {
 	t.Helper()
 	definitions := connectBus(t, n.nats).Definitions()
 	wantLevel := func(want level.Level) {
@@ -19,7 +19,7 @@ func finalize(t *testing.T, n *node) {
 			t.Fatalf("the level: got %d and %v, want %d", got, err, want)
 		}
 	}
-	wantLevel(level.Base)
+	wantLevel(creator.level)
 	n.run(t, "finalize", "--yes")
 	wantLevel(level.Newest)
 }

@@ -50,7 +50,7 @@ func TestStoredPaywall(t *testing.T) {
 		continueFrom(t, data, backup, func(t *testing.T, data string, restored bool) {
 			n := mail.serve(t, current, data)
 			defer n.stop(t)
-			finalize(t, n)
+			finalize(t, n, r)
 			for _, lost := range missing("definitions", definitions, decode(t, n.run(t, "get", "-o", "yaml"))) {
 				t.Error(lost)
 			}

@@ -49,7 +49,7 @@ func TestQuickStartThroughRollback(t *testing.T) {
 
 	n := serve(t, current, "--listen", program.AnyPort, "--data", data)
 	n.Await(t, n.Err, "usher finalize")
-	finalize(t, n)
+	finalize(t, n, latest)
 	n.stop(t)
 	refused := program.LaunchNode(t, program.NodeConfig{Binary: latest.binary.path(t), Data: data})
 	if code := refused.End(t); code != 1 || !strings.Contains(refused.Err.String(), "restore the backup") {

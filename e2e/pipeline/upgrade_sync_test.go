@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -21,7 +22,9 @@ const (
 	contacts       = 400
 	contactChanges = 20 // at each step
 
-	crmDefinitions = `{sync: crm, directory: exports, path: crm.csv, key: id, columns: [tier, renews], every: 1s}
+	// crmDefinitions takes the receiver's URL, the first and the last day of the sale, and its hours.
+	crmDefinitions = `---
+{sync: crm, directory: exports, path: crm.csv, key: id, columns: [tier, email, zone], every: 1s}
 ---
 {audience: contacts, when: {trait: tier, exists: true}}
 ---
@@ -29,28 +32,28 @@ const (
 ---
 {destination: reminder, audience: promoted, mode: trigger, url: '%[1]s/reminder'}
 ---
-{audience: renewing, when: {trait: renews, within_next: %.0[2]fm, tz: America/Vancouver}}
+{destination: welcome, audience: promoted, channel: email, map: {key: {formula: key}, type: entered}}
 ---
-{destination: renewal-mail, audience: renewing, mode: trigger, url: '%[1]s/renewal-mail'}
+audience: sale
+when: {changed: tier, within: 1d}
+schedule: {start: %[2]s, end: %[3]s, announce: true}
+enter_during: %[4]s
+max_entries: {count: 1, per: lifetime, new_entries_only: true}
 ---
 {destination: sale-list, audience: sale, url: '%[1]s/sale-list'}
 ---
 {destination: sale-mail, audience: sale, mode: trigger, url: '%[1]s/sale-mail'}
 `
-
-	// saleDefinitions must precede the contacts. Until finalizing, a constant date matches no new user.
-	saleDefinitions = `{attribute: sale_ends, value: {formula: "'%s'"}}
----
-{audience: sale, when: {all: [{trait: tier, exists: true}, {attribute: sale_ends, within_next: 30d}]}}
-`
+	daytime = "{hour: {gte: 9, lt: 21}, tz: {trait: zone, else: UTC}}"
 )
 
-// crm is the source of a stored sync, and the receiver of the messages that follow from it.
+// crm is the source of a stored sync, and the receiver of the messages that follow from it. Its contacts live where
+// it is night. So a promoted contact gets a reminder, but their entry into the sale and their welcome wait.
 type crm struct {
 	*httptest.Server
 	dir      string
-	renews   time.Time // a winter day's midnight in UTC
-	promoted int       // the first so many contacts
+	zone     string // of every contact
+	promoted int    // the first so many contacts
 
 	mu sync.Mutex
 	// owed has the expected messages minus the received ones, by "PATH TYPE KEY".
@@ -60,29 +63,33 @@ type crm struct {
 func contact(n int) string { return fmt.Sprint("contact", n) }
 
 func newCRM(t *testing.T) *crm {
-	c := &crm{dir: t.TempDir(), owed: make(map[string]int)}
-	c.renews = time.Date(time.Now().Year()+1, time.January, 1, 0, 0, 0, 0, time.UTC)
+	c := &crm{dir: t.TempDir(), zone: program.ZoneAtHour(2), owed: make(map[string]int)}
 	c.Server = httptest.NewServer(c)
 	t.Cleanup(c.Close)
 	c.export(t)
 	return c
 }
 
-// definitions has a reminder that finalizing makes due. A winter day begins in Vancouver at 07:00 UTC, but at
-// 08:00 by the release's zones, and the window ends in between.
+// definitions has a sale that is running, and the channel with quiet hours.
 func (c *crm) definitions() string {
-	window := time.Until(c.renews.Add(7*time.Hour + 5*time.Minute))
-	return fmt.Sprintf(crmDefinitions, c.URL, window.Minutes())
+	date := func(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly) }
+	channel := c.channel() + "send_during: " + daytime + "\n"
+	return channel + fmt.Sprintf(crmDefinitions, c.URL, date(-1), date(7), daytime)
+}
+
+// channel is the welcome's channel without quiet hours. Applying it sends the deferred messages.
+func (c *crm) channel() string {
+	return fmt.Sprintf("channel: email\nurl: %s/welcome\naddress: {trait: email}\nconsent: none\n", c.URL)
 }
 
 func (c *crm) export(t *testing.T) {
-	table := []byte("id,tier,renews\n")
+	table := []byte("id,tier,email,zone\n")
 	for n := range contacts {
 		tier := "basic"
 		if n < c.promoted {
 			tier = "gold"
 		}
-		table = fmt.Appendf(table, "%s,%s,%s\n", contact(n), tier, c.renews.Format(time.DateOnly))
+		table = fmt.Appendf(table, "%s,%s,%[1]s@example.com,%[3]s\n", contact(n), tier, c.zone)
 	}
 	partial := filepath.Join(c.dir, "partial")
 	testutil.Must(t, os.WriteFile(partial, table, 0o600))
@@ -98,13 +105,15 @@ func (c *crm) change(t *testing.T) {
 	c.export(t)
 }
 
-// expectCorrection expects the entries that finalizing causes at the mirror. Of the triggers, only the reminder
-// that was waiting is sent.
-func (c *crm) expectCorrection() {
-	for n := range contacts {
+// endNight moves the contacts to where it is day. Each promoted one is then owed all that has waited.
+func (c *crm) endNight(t *testing.T) {
+	for n := range c.promoted {
 		c.owe("/sale-list entered "+contact(n), 1)
-		c.owe("/renewal-mail entered "+contact(n), 1)
+		c.owe("/sale-mail entered "+contact(n), 1)
+		c.owe("/welcome entered "+contact(n), 1)
 	}
+	c.zone = program.ZoneAtHour(14)
+	c.export(t)
 }
 
 func (c *crm) owe(message string, n int) {

@@ -36,7 +36,7 @@ type upgrade struct {
 }
 
 // TestRollingUpgrade replaces the last release's nodes and forwarders one at a time, rolls them back, replaces them
-// again, and finalizes during a backfill. Nothing is killed, so no repeat and no failed look-up is excused.
+// again, and finalizes during a backfill and a sale. Nothing is killed, so no repeat and no failed look-up is excused.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newUpgrade(t)
@@ -48,13 +48,15 @@ func TestRollingUpgrade(t *testing.T) {
 	u.roll(u.current)
 	u.roll(u.released)
 	u.roll(u.current)
-	u.await("the sync's changes are sent, and no corrected result", u.crm.compare)
+	u.await("the sync's changes are sent, and nothing that waits for the morning", u.crm.compare)
 
 	u.crm.change(t)
 	u.finalizeDuringBackfill()
-	u.crm.expectCorrection()
 	u.awaitCount("read-twice", readers)
 	u.crm.change(t)
+	u.await("finalizing has sent nothing that waits for the morning", u.crm.compare)
+	u.crm.endNight(t)
+	u.apply(u.crm.channel())
 	u.awaitWorking()
 
 	stopLoad()
@@ -81,7 +83,6 @@ func newUpgrade(t *testing.T) *upgrade {
 		testutil.Must(t, u.list.client.PublishAsync(t.Context(), read))
 	}
 	u.startMirror()
-	u.apply(fmt.Sprintf(saleDefinitions, time.Now().AddDate(0, 0, 7).Format(time.DateOnly)))
 	u.apply(u.crm.definitions())
 	u.awaitCount("contacts", contacts)
 	u.pages = u.openPages()

@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// LastRelease is the commit of 0.8.0, beside whose nodes this build must run.
-const LastRelease = "059ec863"
+// LastRelease is the commit of 0.9.0, beside whose nodes this build must run. Its level is level.Previous.
+const LastRelease = "62a2b1f8"
 
 // Released returns the usher of a commit of the repository at root. It is built once, and kept in the bin
 // directory, where `make compat` shares it.

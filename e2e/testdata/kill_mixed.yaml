@@ -1,4 +1,5 @@
-# Further definitions of TestKillMixed, whose results depend on the level. Add one for each gate of the evaluator.
+# Further definitions of TestKillMixed, whose results depend on a gate. Add one for each gate of the evaluator.
+# Those of released gates show that both builds open them alike, and that finalizing does not repeat a correction.
 
 # In every season, one of these zones has moved by an hour.
 - audience: even-in-vancouver
@@ -14,6 +15,14 @@
 
 - {attribute: sale_ends, value: {formula: "'NEXT_WEEK'"}}
 - {audience: before-sale-ends, when: {attribute: sale_ends, within_next: 30d}}
+
+# A sale that is running when the installation is finalized. Tokyo's hours are odd when those of UTC are even, so
+# some entries wait.
+- audience: sale-mail
+  when: {any: [{event: Product Viewed, within: lifetime}, {trait: tier, exists: true}]}
+  schedule: {start: 2020-01-01, end: NEXT_WEEK, announce: true}
+  enter_during: {hour: [0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22], tz: {trait: timezone, else: UTC}}
+  max_entries: {count: 1, per: lifetime, new_entries_only: true}
 
 # A key's first trait.
 - {audience: got-tier, when: {changed: tier, from: {exists: false}, within: 1d}}

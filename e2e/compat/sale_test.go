@@ -19,14 +19,14 @@ const (
 	// The channel and the audience read different zones, so that a user can wait for either.
 	saleQuietHours = "send_during: {hour: {gte: 9, lt: 21}, tz: {trait: mail_zone, else: UTC}}\n"
 
-	// saleDefinitions takes the first and the last day.
-	saleDefinitions = `---
-audience: sale
+	// saleAudience takes the first and the last day.
+	saleAudience = `audience: sale
 when: {event: Viewed, within: 30d}
 schedule: {start: %s, end: %s, announce: true}
 enter_during: {hour: {gte: 9, lt: 21}, tz: {trait: timezone, else: UTC}}
 max_entries: {count: 1, per: lifetime, new_entries_only: true}
----
+`
+	saleDefinitions = `---
 {destination: sale, audience: sale, channel: email}
 ---
 {audience: vip, when: {trait: tags, contains: vip}}
@@ -51,7 +51,7 @@ func TestStoredSale(t *testing.T) {
 	eachReleaseSince(t, release23, func(t *testing.T, r *release) {
 		s := &storedSale{mail: newInbox(t), exports: t.TempDir(), day: program.ZoneAtHour(14), night: program.ZoneAtHour(2)}
 		data := t.TempDir()
-		old := s.serve(t, r.binary, data)
+		old := s.serve(t, r.binary, data, "--audiences", writeRunningSale(t))
 		s.populate(t, old)
 		definitions := decode(t, old.run(t, "get", "-o", "yaml"))
 		backup := old.backUp(t)
@@ -74,16 +74,24 @@ func TestStoredSale(t *testing.T) {
 	})
 }
 
-func (s *storedSale) serve(t *testing.T, binary artifact, data string) *node {
+func (s *storedSale) serve(t *testing.T, binary artifact, data string, args ...string) *node {
 	t.Helper()
-	return s.mail.serve(t, binary, data, "--sync-directory", "exports="+s.exports)
+	return s.mail.serve(t, binary, data, append(args, "--sync-directory", "exports="+s.exports)...)
+}
+
+// writeRunningSale writes the sale's audience for a node's start. `usher apply` would refuse a start that has passed.
+func writeRunningSale(t *testing.T) (path string) {
+	t.Helper()
+	date := func(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly) }
+	path = filepath.Join(t.TempDir(), "sale.yaml")
+	writeFile(t, path, fmt.Sprintf(saleAudience, date(-1), date(7)))
+	return path
 }
 
 // populate leaves a user who has the message, one whose entry waits, and one whose message is deferred.
 func (s *storedSale) populate(t *testing.T, n *node) {
 	t.Helper()
-	date := func(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly) }
-	s.mail.apply(t, n, saleChannel+saleQuietHours+fmt.Sprintf(saleDefinitions, date(-1), date(7)))
+	s.mail.apply(t, n, saleChannel+saleQuietHours+saleDefinitions)
 	s.key = strings.TrimSpace(n.run(t, "keys", "create", "backend", "--copy-timezone"))
 	s.sync(t, n, "vip, wholesale", "new")
 	awaitMembers(t, connect(t, n), "vip", "first")

@@ -36,9 +36,8 @@ const (
 ---
 audience: sale
 when: {changed: tier, within: 1d}
-schedule: {start: %[2]s, end: %[3]s, announce: true}
+schedule: {start: %[2]s, end: %[3]s}
 enter_during: %[4]s
-max_entries: {count: 1, per: lifetime, new_entries_only: true}
 ---
 {destination: sale-list, audience: sale, url: '%[1]s/sale-list'}
 ---

@@ -28,6 +28,7 @@ const (
 	inexactRepeat   = "repeat" // an event that a merge has taken back, which the auditor retains
 	inexactStart    = "start"  // of an edited held condition, after an event that the engine need not have retained
 	inexactPeriod   = "period" // of an event, after the correction of a zone
+	inexactReread   = "reread" // an inherited event, for which the backfill has found another row
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
@@ -209,7 +210,8 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	if !k.isUncertain(key) {
 		k.uncertainties[key] = append(k.uncertainties[key], uncertainty{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
 	}
-	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] || k.inexact[inexactStart] || k.inexact[inexactPeriod] {
+	limits := []string{inexactNumber, inexactLinger, inexactRepeat, inexactStart, inexactPeriod, inexactReread}
+	if slices.ContainsFunc(limits, func(limit string) bool { return k.inexact[limit] }) {
 		k.uncertainties[key][len(k.uncertainties[key])-1].atLimit = true
 	}
 }
@@ -218,7 +220,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 type uncertainty struct {
 	from  membership.Position
 	until *membership.Position // nil while it is open
-	// atLimit says that it may follow from inexactNumber, inexactLinger, inexactRepeat, inexactStart or inexactPeriod.
+	// atLimit says that it may follow from one of the limits that markUncertain lists.
 	atLimit bool
 }
 

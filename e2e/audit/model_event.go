@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -184,6 +185,7 @@ func someOf(ops []audience.Operator) *audience.Rows {
 type eventReads struct {
 	models   *models
 	through  []string // id paths, each with its model
+	paths    []string // those that continue past an id
 	unlisted bool
 }
 
@@ -242,6 +244,7 @@ func (r *eventReads) addPath(path string) {
 	model := r.models.owners[idPath]
 	listed := r.models.Tables[model].Columns
 	first, _, _ := strings.Cut(rest, ".")
+	r.paths = append(r.paths, path)
 	r.through = append(r.through, idPath+" "+model)
 	if !slices.Contains(listed, rest) && !slices.Contains(listed, first) {
 		r.unlisted = true
@@ -267,4 +270,31 @@ func (m *models) readsUnlisted(g *audience.Goal) bool {
 		return true
 	}
 	return m.readsOf(&audience.Count{Match: g.Match}).unlisted
+}
+
+// inheritReading decides between an inherited event and the same event as the backfill has read it, with later rows.
+// The backfill's counts if the condition selects it, and otherwise the inherited one. That is exact only for a plain
+// count. A minimum, say, may have dropped an event for one whose value has changed since.
+func (k *keyAudit) inheritReading(id string, inherited *entry) {
+	c, events := k.rules.distinct[id], k.backfilled[id]
+	i, both := slices.BinarySearchFunc(events, inherited, (*entry).compare)
+	if !both {
+		k.backfilled[id] = events.with(inherited)
+		return
+	}
+	again := events[i]
+	differs := func(path string) bool { return !reflect.DeepEqual(inherited.field(path), again.field(path)) }
+	selected := matchesAny(c, again)
+	if selected == matchesAny(c, inherited) && !slices.ContainsFunc(k.rules.models.readsOf(c).paths, differs) {
+		return
+	}
+	if !selected {
+		events[i] = inherited
+	}
+	if value := k.rules.values.sources[c]; value != nil {
+		c = value.Of
+	}
+	if count, is := c.(*audience.Count); !is || count.Per != nil || count.Since != nil {
+		k.markInexact(map[string]bool{id: true, inexactReread: true})
+	}
 }

@@ -17,6 +17,7 @@
 //	go test ./e2e/sim -run TestSignIns -timing             # schedules in every seed
 //	go test ./e2e/sim -run TestEntities -entities 5000     # copies, owners and their erasure
 //	go test ./e2e/sim -run TestBlankVisitors -seeds 1000   # early expiry, in 300 runs
+//	go test ./e2e/sim -run TestLoads -loads 1000           # models, in 4,000 runs
 //	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
 //	go test ./e2e/sim -run TestDifferential -cases 100000          # differential test
 //	go test ./e2e/sim -run TestDifferential -case 533 -v           # one case, shrunk
@@ -44,6 +45,9 @@
 // Each seventh seed of the other tests also has schedules, announcements and enter_during, unless it has blank
 // visitors. Beside the auditor, check_timing.go then checks that a sale's start and end cause no live
 // transition, and that no key is announced to twice.
+//
+// TestLoads adds rules that read models, and stores loads at random steps: news, silent ones, and ones that bring
+// columns. Each user whom a load's sweep skips is compared with one who gets the full evaluation.
 //
 // TestLosses removes a stream's tail and checks the guarantees that remain.
 //

@@ -196,6 +196,16 @@ func TestALoadOfOtherRowsChangesNoState(t *testing.T) {
 	}
 }
 
+func TestALoadsSweepSkipsNoUserWhoWaitsForAMerge(t *testing.T) {
+	t.Parallel()
+	u := newModelUser(t, backInStock)
+	u.send(`"type":"identify","anonymousId":"device"`)
+	in := rules.Input{Kind: rules.RulesInput, At: u.now + 1, Seq: u.seq + 1, Rules: u.loaded(true, "product", "7", `{"in_stock":true}`)}
+	if session.NewProbe(session.Config{}).Unaffected("u", u.s.Encode(nil), u.s.Rules(), in) {
+		t.Error("got an unaffected user, whose snapshot would then be refused for a missed change")
+	}
+}
+
 func TestOnlyADirectLoadThatIsNewsHasTheCauseTraits(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

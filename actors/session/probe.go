@@ -33,7 +33,8 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	if err != nil {
 		return false
 	}
-	spared := change.Rules.Spares(&s.state, from)
+	// A state that waits for a merge cannot be decoded under a later revision: see stable.
+	spared := s.wait == nil && change.Rules.Spares(&s.state, from)
 	if spared && s.next > change.At {
 		return true
 	}

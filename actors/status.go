@@ -304,7 +304,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
 		},
 	}
-	s.Inexact = g.inexact.list(m.Revision, m.LogTime)
+	s.Inexact = g.inexact.list(m.LastEdit, m.LogTime)
 	if m.Pending > 0 { // an interim revision must not end the wait for the edits that it lacks
 		s.Revision, s.Stopped, s.Stopping = m.Pending-1, m.Revision+1, m.Applying > 0
 	}

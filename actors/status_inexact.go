@@ -17,7 +17,7 @@ const (
 )
 
 // inexactDefinitions remembers which definitions have had an inexact result in a partition. A change of definitions may
-// have cured them, so it counts only results of the newest revision.
+// have cured them, so it counts only results since the last edit. A load cures nothing.
 type inexactDefinitions struct {
 	mu       sync.Mutex
 	revision uint64

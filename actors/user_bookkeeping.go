@@ -98,7 +98,7 @@ func (a *userActor) saveToTrail(at int64, seq uint64) {
 // reportInexact adds the definitions that the last step found inexact to the partition's status.
 func (a *userActor) reportInexact(at int64) {
 	if keys := a.shared.evaluator.Inexact(); len(keys) > 0 {
-		a.shared.stats.inexact.note(keys, a.state.Rules().Revision(), at)
+		a.shared.stats.inexact.note(keys, a.state.Rules().LastEdit(), at)
 	}
 }
 

@@ -473,6 +473,9 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // compiled at the revision's [Manifest.Level]. To evaluate, it also needs [Definitions.Bind].
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
 	set = set.WithColumns(m.columns()) // first, because it may compile again
+	if set.Revision() == m.Revision {
+		set = set.WithEdits(m.edit, m.previous)
+	}
 	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil).WithStoredBy(m.Evaluation)
 	return set.WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
 }

@@ -116,7 +116,7 @@ type compiledEdit struct {
 // compileLastEdit returns the rule set of a revision's last edit, without rows.
 func (d *Definitions) compileLastEdit(ctx context.Context, m *Manifest, evaluation int) (*rules.RuleSet, error) {
 	edit := *m
-	edit.Revision = m.LastEdit()
+	edit.Revision, edit.edit = m.LastEdit(), 0
 	if len(m.Models) == 0 { // no load can follow
 		return d.compile(ctx, &edit, evaluation)
 	}

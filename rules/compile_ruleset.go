@@ -30,6 +30,8 @@ type RuleSet struct {
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
 
+	edit, previousEdit uint64 // see WithEdits
+
 	declarations []audience.Versioned // by key
 	entities     []entity             // by name
 	scopes       membership.Scopes    // their names

@@ -130,7 +130,7 @@ func (r *SnapshotReader) sentConditions() (all []sentCondition) {
 // successorsOf returns the conditions that inherit the state of a transfer's condition, which may itself still be
 // active. They have its signature or widen it, and the sender has listed none of them.
 func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) []condIndex {
-	if len(r.signatures) == 0 || rs.revision <= r.revision {
+	if len(r.signatures) == 0 || rs.LastEdit() <= r.revision {
 		return nil
 	}
 	if r.successors == nil {
@@ -139,14 +139,14 @@ func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) []condIndex {
 	return r.successors[id]
 }
 
-// findSuccessors fills r.successors. A total inherits from one condition, and only if the edit is the next revision.
+// findSuccessors fills r.successors. A total inherits from one condition, and only if the edit is the next one.
 // Otherwise it may have been backfilled from the log, with the same events.
 func (r *SnapshotReader) findSuccessors(rs *RuleSet) {
 	r.successors = make(map[uint64][]condIndex)
 	sent := r.sentConditions()
 	for i := range rs.conds {
 		c := &rs.conds[i]
-		if _, listed := r.signatures[c.id]; listed || c.signature == 0 || c.keepsTotal && rs.revision != r.revision+1 {
+		if _, listed := r.signatures[c.id]; listed || c.signature == 0 || c.keepsTotal && !rs.isNextEditAfter(r.revision) {
 			continue
 		}
 		var from []sentCondition

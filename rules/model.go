@@ -103,6 +103,7 @@ type load struct {
 // evaluate every stored user. The comparison takes time in proportion to the changed rows.
 func (rs *RuleSet) AsLoad(revision uint64, news bool, before model.Tables) *RuleSet {
 	with := *rs
+	with.edit = rs.LastEdit()
 	with.revision, with.load = revision, &load{news: news}
 	if before == nil || rs.rows == nil {
 		return &with

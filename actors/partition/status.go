@@ -26,6 +26,8 @@ type Status struct {
 	// Pending is the oldest revision whose edits the active one lacks, if that is an interim one (rule 27), and
 	// otherwise 0. Applied is the newest revision whose transitions, with those of all earlier ones, are stored.
 	Pending, Applied uint64
+	// LastEdit is Revision, unless that is a load: see [rules.RuleSet.LastEdit].
+	LastEdit uint64
 
 	Undone         int   // messages read and not done
 	Held           int   // inputs waiting for their user's actor
@@ -86,7 +88,7 @@ func (m *Machine) Status() Status {
 		s.Replay = r.status()
 	}
 	if m.editor.active != nil {
-		s.Revision = m.editor.active.Revision()
+		s.Revision, s.LastEdit = m.editor.active.Revision(), m.editor.active.LastEdit()
 		s.Pending = m.ruleSets.pending[s.Revision]
 	}
 	if s.Applied = m.log.floor().revision; s.Applied < s.Revision {

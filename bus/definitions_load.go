@@ -106,12 +106,10 @@ func (d *Definitions) StoreLoad(ctx context.Context, load model.Load) (revision 
 	if err != nil {
 		return 0, fmt.Errorf("model %s: %w", load.Model, err)
 	}
+	d.conn.tables.add(rows, table.With(changes)) // so that this node need not download them
 	revision, err = d.publishLoad(ctx, &load, rows)
 	if errors.Is(err, model.ErrReplaced) || errors.Is(err, model.ErrLimit) { // after other errors, a revision may name the rows
 		_ = d.purgeRows(ctx, rows) // otherwise a cleaning does
-	}
-	if err == nil {
-		d.conn.tables.add(rows, table.With(changes))
 	}
 	return revision, err
 }
@@ -166,7 +164,9 @@ func checkModelLimits(all []model.Stored, loaded *model.Stored) error {
 
 // storeVersion stores the rows of a table that replaces another: as their differences, or whole if the chain of the
 // replaced one is full.
-func (d *Definitions) storeVersion(ctx context.Context, replaced *model.Stored, from, to *model.Table, changes []model.Change) (storedLoad, error) {
+func (d *Definitions) storeVersion(
+	ctx context.Context, replaced *model.Stored, from, to *model.Table, changes []model.Change,
+) (storedLoad, error) {
 	var earlier chain
 	var err error
 	if replaced.Load != "" {

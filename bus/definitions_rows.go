@@ -176,7 +176,7 @@ func (d *Definitions) readChanges(ctx context.Context, l storedLoad, of link) ([
 func (d *Definitions) Rows(ctx context.Context, m *Manifest, name string) (*model.Table, error) {
 	stored, _ := m.Model(name)
 	if stored.Load == "" {
-		return new(model.Table), nil
+		return nil, nil //nolint:nilnil // nil is the empty table
 	}
 	table, err := d.readTable(ctx, storedLoad{model: name, name: stored.Load})
 	if err != nil {

@@ -149,7 +149,7 @@ func (e *examination) sampleIdentities(ctx context.Context) (_ *identitySample, 
 	if err != nil {
 		return nil, err
 	}
-	_, set, err := conn.Definitions().RuleSet(ctx, manifest.Revision)
+	_, set, err := conn.Definitions().BoundRuleSet(ctx, manifest.Revision)
 	if err != nil {
 		return nil, err
 	}

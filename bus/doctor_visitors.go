@@ -87,7 +87,7 @@ func projectVisitors(ctx context.Context, cfg Config, inst *Installation) (_ *vi
 	if err != nil {
 		return nil, err
 	}
-	if _, o.set, err = conn.Definitions().RuleSet(ctx, manifest.Revision); err != nil {
+	if _, o.set, err = conn.Definitions().BoundRuleSet(ctx, manifest.Revision); err != nil {
 		return nil, err
 	}
 	retention, _, err := conn.Retention(ctx)

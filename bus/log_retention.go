@@ -121,6 +121,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 			longest := r
 			longest.Keep, longest.ForgetExits = max(r.Keep, stored.Keep), max(r.ForgetExits, stored.ForgetExits)
 			b.purgeLogs(ctx, longest)
+			b.purgeVersions(ctx, longest)
 			if !first && r.Owns(0) && exitsRest.over() { // not at startup, when a node has more urgent reads
 				exitsRest = restFor(b.purgeExits(ctx, longest))
 			}
@@ -150,6 +151,16 @@ func (b *Bus) purgeExits(ctx context.Context, r Retention) time.Duration {
 		b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", forgotten, "err", err)
 	}
 	return r.OwnerPause
+}
+
+// purgeVersions deletes the models' old rows, if the node owns the first partition.
+func (b *Bus) purgeVersions(ctx context.Context, r Retention) {
+	if !r.Owns(0) {
+		return
+	}
+	if err := b.cleanRows(ctx, b.Now(), r.OwnerPause); err != nil && ctx.Err() == nil {
+		b.log.Error("could not delete old versions of models; will retry", "err", err)
+	}
 }
 
 func (b *Bus) purgeLogs(ctx context.Context, r Retention) {

@@ -158,7 +158,7 @@ func (n *Node) saveEndedMeasurements(ctx context.Context, plan *control.Plan) er
 			n.log.Warn("the start-up definitions end a measurement; `usher lift --ended` shows its result", "audience", key, "result", report.Summary)
 			continue
 		}
-		if newest, _ := n.conn.Definitions().Newest(ctx); newest > plan.Definitions.Revision {
+		if edit, _ := n.conn.Definitions().LastEdit(ctx); edit > plan.Definitions.Revision {
 			return bus.ErrConflict // a node that starts at the same time has ended it
 		}
 		return control.Refusef(control.CodeInUse, "the result of the measurement of %s cannot be saved: %w", key, err)

@@ -49,7 +49,7 @@ type Request struct {
 	// Delete lists the audiences and resources to delete. If one does not exist, none is deleted.
 	Delete []Ref
 
-	// Revision, if set, is the revision of the definitions that must still be the newest.
+	// Revision, if set, is the revision of the definitions that must still be the newest, except for loads.
 	Revision *uint64
 	// Versions are those that objects must still have; 0 means that one must not exist.
 	Versions map[Ref]uint64
@@ -161,6 +161,7 @@ func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Pla
 	} else {
 		err = s.Audited(ctx, actor, entry, func() error {
 			err := s.store(ctx, actor, plan)
+			entry.Revision = plan.entry(r).Revision // a load may have taken the planned one
 			if entry.Items = plan.Changes(); err == nil && len(entry.Items) == 0 {
 				return ErrUnchanged
 			}
@@ -181,14 +182,13 @@ func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Pla
 	return nil
 }
 
+// checkCurrent returns a conflict if a plan is outdated. If only models were loaded since, it renumbers the plan.
 func (s *Service) checkCurrent(ctx context.Context, plan *Plan) error {
-	newest, err := s.conn.Definitions().Newest(ctx)
+	change, err := s.conn.Definitions().Renumber(ctx, plan.Definitions)
 	if err != nil {
 		return err
 	}
-	if newest != plan.Definitions.Revision {
-		return fmt.Errorf("revision %d came after %d: %w", newest, plan.Definitions.Revision, bus.ErrConflict)
-	}
+	plan.Definitions = change
 	if len(plan.writes) == 0 {
 		return nil
 	}
@@ -216,9 +216,14 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 	if err != nil {
 		return err
 	}
+	expected := plan.Definitions.NextRevision()
 	plan.Definitions = made
+	repeated, err := s.renumberRules(ctx, plan, expected)
+	if err != nil {
+		return errStoredInPart(err)
+	}
 	rest := slices.DeleteFunc(slices.Clone(plan.writes), func(w resourceWrite) bool { return w.widens() })
-	_, err = s.storeResources(ctx, plan, rest, begun || !made.Empty())
+	_, err = s.storeResources(ctx, plan, slices.Concat(repeated, rest), begun || !made.Empty())
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -19,10 +20,12 @@ const statusTimeout = 3 * time.Second
 
 // Pending describes the stored revisions whose transitions are not all stored yet.
 type Pending struct {
-	Since time.Time // when the oldest was stored, by the servers' clock
+	Since time.Time // when the oldest edit was stored, by the servers' clock
 	// Affected are the definitions that they add or change, the audiences of caps that they change or delete,
-	// and those that depend on one.
+	// those that read a column which they bring, and those that depend on one.
 	Affected map[membership.AudienceKey]bool
+	// Reloaded are the definitions that depend on the current rows of a model that they load.
+	Reloaded map[membership.AudienceKey]bool
 }
 
 // PendingAfter describes the revisions that follow one. Without any, the result is zero.
@@ -36,7 +39,11 @@ func PendingAfter(ctx context.Context, conn *bus.Conn, revision uint64) (Pending
 	if err != nil {
 		return Pending{}, err
 	}
-	oldest, _, err := d.Revision(ctx, revision+1)
+	edit, err := d.NextEdit(ctx, revision)
+	if err != nil {
+		return Pending{}, err
+	}
+	oldest, err := d.ManifestAt(ctx, max(edit, revision+1))
 	if err != nil {
 		return Pending{}, err
 	}
@@ -55,7 +62,38 @@ func PendingAfter(ctx context.Context, conn *bus.Conn, revision uint64) (Pending
 			changed = append(changed, rules.Dependencies(def)...)
 		}
 	}
-	return Pending{oldest.StoredAt(), WithDependents(definitions, changed...)}, nil
+	pending := Pending{Since: oldest.StoredAt(), Affected: WithDependents(definitions, changed...)}
+	err = pending.addModelReaders(ctx, d, &before, &newest)
+	return pending, err
+}
+
+// addModelReaders adds the definitions that the loads between two revisions concern.
+func (p *Pending) addModelReaders(ctx context.Context, d *bus.Definitions, before, newest *bus.Manifest) error {
+	isLoaded := func(m model.Stored) bool { return m.Version > before.Revision }
+	if !slices.ContainsFunc(newest.Models, isLoaded) {
+		return nil
+	}
+	_, set, err := d.RuleSet(ctx, newest.Revision)
+	if err != nil {
+		return err
+	}
+	p.Reloaded = make(map[membership.AudienceKey]bool)
+	for _, e := range newest.Audiences {
+		for _, read := range set.ModelReads(e.Key) {
+			was, _ := before.Model(read.Model)
+			is, _ := newest.Model(read.Model)
+			isBrought := func(column string) bool {
+				return slices.Contains(is.Columns, column) && !slices.Contains(was.Columns, column)
+			}
+			if slices.ContainsFunc(read.Columns, isBrought) {
+				p.Affected[e.Key] = true
+			}
+			if read.Current != nil && isLoaded(is) {
+				p.Reloaded[e.Key] = true
+			}
+		}
+	}
+	return nil
 }
 
 // WithDependents returns some keys, and those of all definitions that depend on one of them.

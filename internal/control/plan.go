@@ -199,7 +199,7 @@ func (s *Service) planDefinitions(ctx context.Context, r *Request) (bus.Change, 
 
 // checkExpected compares the expected revision and versions with those before a change.
 func (r *Request) checkExpected(change *bus.Change) error {
-	if r.Revision != nil && *r.Revision != change.Revision {
+	if r.Revision != nil && (*r.Revision < change.LastEdit() || *r.Revision > change.Revision) {
 		return fmt.Errorf("expected revision %d, but the newest is %d: %w", *r.Revision, change.Revision, bus.ErrConflict)
 	}
 	for ref := range r.Versions {

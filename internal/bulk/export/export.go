@@ -108,7 +108,9 @@ func (e *Export) awaitChange(ctx context.Context) error {
 	// A subscriber cannot read the definitions, and so waits for every change.
 	reading, cancel := context.WithTimeout(ctx, definitionsTimeout)
 	defer cancel()
-	if pending, err := control.PendingAfter(reading, e.conn, status.Applied()); err == nil && !pending.Affected[e.request.Audience] {
+	pending, err := control.PendingAfter(reading, e.conn, status.Applied())
+	moves := pending.Affected[e.request.Audience] || pending.Reloaded[e.request.Audience]
+	if err == nil && !moves {
 		return nil
 	}
 	waiting, cancel := context.WithTimeoutCause(ctx, queryTimeout,

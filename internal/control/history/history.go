@@ -52,6 +52,8 @@ type conditionsRecord struct {
 type dropped struct {
 	coverage
 	By uint64 `json:"by"` // the revision that removed it
+	// Loads is the number of later revisions that only loaded a model. They do not count towards droppedKept.
+	Loads uint64 `json:"loads,omitempty"`
 }
 
 // droppedKept is the number of revisions that a cancellation can pass. Beyond droppedMax conditions none is kept, so
@@ -67,7 +69,7 @@ type History struct {
 	applied int    // revisions since the stored record
 }
 
-// Load returns the history of the newest revision. It writes nothing.
+// Load returns the history of the last edit, which the loads of models do not change. It writes nothing.
 func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 	log, _, err := readLog(ctx, conn)
 	if err != nil {
@@ -80,7 +82,7 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 	}
 	h.stored = record.Revision
 	h.record.addUnnamedImports()
-	newest, err := conn.Definitions().Newest(ctx)
+	newest, err := conn.Definitions().LastEdit(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +99,16 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 
 // next returns the history after the next stored change.
 func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error) {
-	m, set, err := asStored(ctx, d, h.record.Revision+1)
+	revision := h.record.Revision + 1
+	if len(h.set.Models()) > 0 { // loads may follow
+		edit, err := d.NextEdit(ctx, h.record.Revision)
+		if err != nil {
+			return nil, err
+		}
+		revision = max(revision, edit)
+	}
+	h.record.passLoads(revision - h.record.Revision - 1)
+	m, set, err := asStored(ctx, d, revision)
 	if err != nil {
 		return nil, err
 	}
@@ -157,17 +168,25 @@ func (h *History) restoreSkipped(interim *rules.RuleSet, active uint64) {
 	}
 }
 
+// passLoads notes that a number of loads follow the record's revision.
+func (r *conditionsRecord) passLoads(loads uint64) {
+	for id, d := range r.Dropped {
+		d.Loads += loads
+		r.Dropped[id] = d
+	}
+}
+
 // droppedAfter returns Dropped for a revision that has some conditions.
 func (r *conditionsRecord) droppedAfter(revision uint64, conditions map[uint64]coverage) map[uint64]dropped {
 	all := make(map[uint64]dropped)
 	for id, d := range r.Dropped {
-		if d.By+droppedKept > revision {
+		if d.By+d.Loads+droppedKept > revision {
 			all[id] = d
 		}
 	}
 	for id, c := range r.Conditions {
 		if _, kept := conditions[id]; !kept {
-			all[id] = dropped{c, revision}
+			all[id] = dropped{coverage: c, By: revision}
 		}
 	}
 	if len(all) > droppedMax {

@@ -144,10 +144,10 @@ func (p *Plan) Overwrites() []control.Item {
 	return (&control.Plan{Resources: p.Items, Concurrent: p.Concurrent}).Overwrites()
 }
 
-// planID changes whenever a request's effect does: the revision stands for all definitions, and the items
+// planID changes whenever a request's effect does: the last edit stands for all definitions, and the items
 // have the versions of the resources.
 func planID(plan *control.Plan) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %v", plan.Definitions.Revision, plan.Items()))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %v", plan.Definitions.LastEdit(), plan.Items()))
 	return hex.EncodeToString(sum[:16])
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/campaign/schedule"
@@ -45,6 +46,7 @@ type monitor struct {
 
 	// Only run uses the following fields.
 	revision uint64
+	swept    bus.Manifest                    // of the last change that was seen in its sweep
 	curvesAt int64                           // time of the newest point of the curves last sent
 	listed   map[membership.AudienceKey]bool // nil before the first list
 	sizes    map[membership.AudienceKey]size // as last sent
@@ -181,13 +183,28 @@ func (mon *monitor) poll(ctx context.Context) (took time.Duration) {
 		return took
 	}
 	moved, span := mon.node.Trend().Recent(now, found)
-	mon.broadcast("figures", figuresOf(status, now, span))
+	figures := figuresOf(status, now, span)
+	if mon.isLoad(ctx, mon.node.Conn().Definitions(), status.Change) {
+		figures.Change = nil
+	}
+	mon.broadcast("figures", figures)
 	if revision := newestRevision(status); revision != mon.revision || mon.listed == nil {
 		mon.broadcastList(ctx, revision, found.Audiences)
 	}
 	mon.broadcastSizes(found.Audiences, moved)
 	mon.broadcastCurves()
 	return took
+}
+
+// isLoad reports whether a running change is the load of a model. Those follow a schedule, and get no notice.
+func (mon *monitor) isLoad(ctx context.Context, d *bus.Definitions, change *node.ChangeProgress) bool {
+	if change == nil || change.Stage != actors.StageSweep {
+		return false
+	}
+	if change.Revision != mon.swept.Revision {
+		mon.swept, _ = d.ManifestAt(ctx, change.Revision) // a failure shows the notice
+	}
+	return mon.swept.LastEdit() != mon.swept.Revision
 }
 
 // newestRevision returns the highest revision that is active on any partition.

@@ -186,6 +186,7 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	if l, ok := l.(*attributeLeaf); ok && x.Unread == "" {
 		x.Unread = e.unreadIDs(l.attribute.value)
 	}
+	x.Unread = cmp.Or(e.set.unlistedColumn(c), x.Unread)
 	if l := e.set.conds[i].stateful; l != nil {
 		l.explain(e.Evaluator, i, c, &x)
 	}

@@ -25,7 +25,7 @@ func (rs *RuleSet) AddNearMisses(x *membership.Explanation, read func() []Logged
 	if !ok {
 		return
 	}
-	f := &missFinder{empty: NewEvaluator(), checks: NewSightings(nil)}
+	f := &missFinder{empty: NewEvaluator(), checks: newSecondReading(nil, rs)}
 	f.empty.Begin(&State{}, x.Key, rs, 0)
 	f.walk(definition.When, &x.When)
 	if len(f.searches) == 0 {
@@ -120,8 +120,7 @@ func (f *missFinder) take(s *missSearch, logged LoggedEvent, body func() map[str
 		return false
 	}
 	if miss == nil {
-		f.checks.vars.reset(ev, occurred)
-		miss = s.failedFilter(body(), &f.checks.vars)
+		miss = f.failedFilter(s, ev, occurred, body())
 	}
 	if miss == nil {
 		// Once an event passes and still does not count, the filters are not the reason.
@@ -134,6 +133,15 @@ func (f *missFinder) take(s *missSearch, logged LoggedEvent, body func() map[str
 	}
 	s.explained.NearMiss = miss
 	return true
+}
+
+// failedFilter is [missSearch.failedFilter] with the rows under which an event was decoded.
+func (f *missFinder) failedFilter(s *missSearch, ev *Event, occurred int64, body map[string]any) *membership.NearMiss {
+	if models := f.checks.models; models != nil {
+		models.rows, models.mayBeLater = ev.from.rows, ev.from == models.set
+	}
+	f.checks.vars.reset(ev, occurred)
+	return s.failedFilter(body, &f.checks.vars)
 }
 
 // failedFilter describes the first filter that an event fails, or returns nil.
@@ -171,6 +179,9 @@ func (v *valueCheck) nearMiss(body map[string]any, at int64) *membership.NearMis
 	anyCase.IgnoreCase = true
 	if compare, err := prepareComparison(&anyCase); err == nil && compare.holds(&x, at) {
 		miss.Hint = "case matters without ci: true"
+	}
+	if path.row != nil {
+		path.row.explainMiss(miss, body)
 	}
 	return miss
 }

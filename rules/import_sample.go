@@ -106,7 +106,7 @@ type sampledName struct {
 
 // NewImportSample returns an empty sample for the lookbacks with the given ids.
 func (rs *RuleSet) NewImportSample(ids []uint64, now int64) *ImportSample {
-	s := &ImportSample{set: rs, now: now, checks: NewSightings(nil), byName: map[eventName]*sampledName{}}
+	s := &ImportSample{set: rs, now: now, checks: newSecondReading(nil, rs), byName: map[eventName]*sampledName{}}
 	for _, id := range ids {
 		i, ok := rs.condition(id)
 		if !ok {
@@ -133,9 +133,13 @@ func (rs *RuleSet) NewImportSample(ids []uint64, now int64) *ImportSample {
 func (s *ImportSample) watchPaths(check *matchCheck) {
 	var paths []string
 	for _, v := range append(slices.Clone(check.where), check.property) {
-		if v != nil {
-			paths = append(paths, v.of.Path)
+		if v == nil {
+			continue
 		}
+		if v.lookups != nil { // events have only the id
+			v = v.lookups.id
+		}
+		paths = append(paths, v.of.Path)
 	}
 	var inCEL []string
 	if check.cel != nil {

@@ -25,12 +25,14 @@ type Sightings struct {
 	traits   map[string]bool // top-level traits that were set
 	// Comparisons with an event's context, and with the traits.
 	ofEvents, ofTraits []*valueCheck
+	ofTables           []tableCheck
 	ofZones            []*zoneCheck
 	zones              audience.Zones
 	storedInPart       bool
 	stored             int // keys given to Stored, in any scope
 
 	reading secondReading
+	models  *modelView
 
 	set         *RuleSet        // nil unless it comes from [RuleSet.Sightings]
 	entities    []*entityCheck  // as set.entities
@@ -50,8 +52,9 @@ type prefixCheck struct {
 
 // matchCheck collects evidence about one event match of a definition.
 type matchCheck struct {
-	match *audience.Match
-	where []*valueCheck
+	match  *audience.Match
+	models *modelView
+	where  []*valueCheck
 	// property is the value that an aggregate reads, or nil.
 	property   *valueCheck
 	formula    *formulaCheck  // in place of property
@@ -79,7 +82,7 @@ const checkedNamesMax = 200
 // storedSample is how many stored keys the second reading of traits asks for.
 const storedSample = 10_000
 
-// NewSightings returns a linter for defs that has seen no messages. It ignores scopes.
+// NewSightings returns a linter for defs that has seen no messages. It ignores scopes and models.
 func NewSightings(defs []*audience.Definition) *Sightings {
 	s := newSecondReading(defs, nil)
 	s.wantAll(defs)
@@ -92,6 +95,8 @@ func newSecondReading(defs []*audience.Definition, rs *RuleSet) *Sightings {
 		byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck),
 		traits: make(map[string]bool), groupTraits: make(map[string]bool),
 	}
+	s.models = rs.modelView()
+	s.reading.models = s.models
 	attributes := make(map[string]*audience.Value)
 	if rs != nil {
 		for _, a := range rs.Attributes() {
@@ -122,7 +127,7 @@ func (s *Sightings) condition(c audience.Condition) {
 		if read.Role != audience.CurrentValue { // an earlier value may be older than the log; wantZones has the zones
 			continue
 		}
-		if v := newValueCheck(&read.Comparison, "the trait ", checkedPath{"", read.Path}); v != nil {
+		if v := newValueCheck(&read.Comparison, "the trait ", checkedPath{rest: read.Path}); v != nil {
 			s.ofTraits = append(s.ofTraits, v)
 		}
 	}
@@ -142,12 +147,14 @@ func (s *Sightings) condition(c audience.Condition) {
 	case *audience.Formula:
 		for _, named := range c.Named() {
 			if trait, ok := named.Value.Of.(*audience.Trait); ok && len(trait.Operators) == 0 {
-				exists := []audience.Operator{{Op: audience.OpExists, Operand: true}}
-				s.condition(&audience.Trait{Comparison: audience.Comparison{Place: trait.Place, Path: trait.Path, Operators: exists}})
+				s.condition(&audience.Trait{Comparison: *existenceOf(trait.Place, trait.Path)})
 			}
 		}
+	case *audience.ModelRows:
+		s.wantRows(c)
 	case *audience.ContextProperty:
-		if v := newValueCheck(&c.Comparison, "context ", checkedPath{"context", c.Path}); v != nil {
+		sent := newValueCheck(&c.Comparison, "context ", checkedPath{top: "context", rest: c.Path})
+		if v := s.models.check(sent, "context."+c.Path); v != nil {
 			s.ofEvents = append(s.ofEvents, v)
 		}
 	case *audience.SessionProperty:
@@ -162,11 +169,9 @@ func (s *Sightings) want(m, since *audience.Match) *matchCheck {
 	if since != nil {
 		s.want(since, nil)
 	}
-	sg := &matchCheck{match: m, reads: make(map[string]int), known: make(map[string]map[string]bool)}
+	sg := &matchCheck{match: m, models: s.models, reads: make(map[string]int), known: make(map[string]map[string]bool)}
 	for i := range m.Where {
-		if v := newValueCheck(&m.Where[i], "", newCheckedPath(m.Where[i].Path)); v != nil {
-			sg.where = append(sg.where, v)
-		}
+		sg.wantValue(&m.Where[i])
 	}
 	if m.CEL != "" {
 		sg.cel = s.cel.expression(m.CEL)
@@ -187,12 +192,19 @@ func (s *Sightings) want(m, since *audience.Match) *matchCheck {
 	return sg
 }
 
+// wantValue requires a comparison of the event.
+func (sg *matchCheck) wantValue(of *audience.Comparison) {
+	sent := newValueCheck(of, "", newCheckedPath(of.Path))
+	if v := sg.models.check(sent, of.Path); v != nil {
+		sg.where = append(sg.where, v)
+	}
+}
+
 // wantKey requires the property by which events are grouped; per may be nil.
 func (sg *matchCheck) wantKey(per *audience.Per) {
 	if per != nil && per.Path != "" {
-		of := &audience.Comparison{Place: per.Place, Path: per.Path, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
-		sg.where = append(sg.where, newValueCheck(of, "", newCheckedPath(per.Path)))
-		sg.key = &keyCheck{per: per}
+		sg.wantValue(existenceOf(per.Place, per.Path))
+		sg.key = &keyCheck{per: per, path: sg.models.path(per.Path, nil)}
 	}
 }
 
@@ -360,6 +372,9 @@ func (s *Sightings) Refutes(d *audience.Diagnostic) bool {
 func (s *Sightings) valueChecks() (all []*valueCheck) {
 	for _, scope := range s.scopes() {
 		all = slices.Concat(all, scope.ofEvents, scope.ofTraits)
+		for _, table := range scope.ofTables {
+			all = append(all, table.where...)
+		}
 		for _, sg := range scope.matches {
 			all = append(all, sg.where...)
 			if sg.property != nil {
@@ -476,6 +491,9 @@ func (s *Sightings) Findings() audience.Diagnostics {
 		ds = append(ds, found...)
 	}
 	ds = append(ds, s.longKeys()...)
+	for _, table := range s.ofTables {
+		ds = append(ds, table.unmatchedTexts(explained)...)
+	}
 	for _, v := range s.ofEvents {
 		if d, found := v.finding("event", nil); found && s.events > 0 && !explained[d.Place] {
 			ds = append(ds, d)
@@ -545,6 +563,13 @@ func (s *Sightings) uncomparable(all bool) audience.Diagnostics {
 	}
 	say("", s.ofEvents...)
 	say("", s.ofTraits...)
+	for _, table := range s.ofTables {
+		for _, v := range table.where {
+			if v.uncomparable > 0 {
+				ds = append(ds, v.uncomparableFinding("model "+table.model))
+			}
+		}
+	}
 	for _, z := range s.ofZones {
 		if z.unknown > 0 {
 			ds = append(ds, z.finding())
@@ -586,9 +611,14 @@ func (sg *matchCheck) findings(explained map[audience.Place]bool) audience.Diagn
 			misread = true
 			continue
 		}
-		if d, found := v.finding(of, sg.names(v.paths[0].top)); found {
-			ds = append(ds, d)
+		d, found := v.finding(of, sg.names(v.paths[0].top))
+		if !found {
+			continue
 		}
+		if v.found == 0 && v.lookups == nil {
+			sg.models.suggestColumn(&d, v.of.Path, sg.known)
+		}
+		ds = append(ds, d)
 	}
 	if sg.cel != nil {
 		for _, path := range sg.cel.paths {

@@ -19,6 +19,7 @@ type comparisonReading struct {
 	label   string        // names it in messages
 	field   string        // the path of the property or trait that has its value
 	paths   []checkedPath // the value is at the first that has one
+	source  string        // who has to correct the values; empty for the sender
 	written comparison
 	cost    int
 	// aspects are the ways in which a person's reading can differ. Each has its own finding, and their edits
@@ -57,6 +58,11 @@ func newComparisonReading(of *audience.Comparison, at site, label string) *compa
 		c.cost += len(o.Values()) / 8
 	}
 	return c
+}
+
+// readAt sets the one path of an event that has the value.
+func (c *comparisonReading) readAt(path checkedPath) {
+	c.paths, c.source = []checkedPath{path}, path.source()
 }
 
 func (c *comparisonReading) forbidRelativeDates() {
@@ -177,6 +183,7 @@ func (c *comparisonReading) misreading(a *aspect) *misreading {
 		t = &a.stored
 	}
 	m := &misreading{at: c.of.Place, site: c.site, label: c.label, unit: "values", counts: t, markable: !c.of.IgnoreCase}
+	m.source = c.source
 	m.matches = a.logged.written+a.stored.written > 0
 	if t.differences() == 0 || !a.advise(m) {
 		return nil
@@ -329,6 +336,7 @@ type misreading struct {
 	at          audience.Place
 	site        site
 	label, unit string
+	source      string // as in [comparisonReading]
 	counts      *readingCounts
 	matches     bool // something recorded satisfies it as written
 	markable    bool // ci: false can say that it is meant
@@ -348,7 +356,9 @@ func (m *misreading) stateFact(reason string) {
 }
 
 // fixSender is the advice where no edit exists.
-func (m *misreading) fixSender() { m.stateFact("fix the sender, because no edit covers them") }
+func (m *misreading) fixSender() {
+	m.stateFact("fix " + cmp.Or(m.source, theSender) + ", because no edit covers them")
+}
 
 func (m *misreading) diagnostic() audience.Diagnostic {
 	t := m.counts

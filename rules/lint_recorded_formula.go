@@ -25,8 +25,10 @@ type formulaCheck struct {
 // aggregated adds the path or the formula of an aggregate to the check of its events.
 func (s *Sightings) aggregated(sg *matchCheck, c *audience.Aggregate) {
 	if c.Formula == "" {
-		sg.property = newPropertyCheck(c)
-		sg.currencies = newCurrencyCheck(c, c.Property)
+		sg.property = s.models.check(newPropertyCheck(c), c.Property)
+		if s.models.path(c.Property, nil).row == nil { // an event's currency is not that of a model's column
+			sg.currencies = newCurrencyCheck(c, c.Property)
+		}
 		return
 	}
 	if formula, _ := s.cel.compiler.formula(c); formula != nil {

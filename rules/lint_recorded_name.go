@@ -130,9 +130,9 @@ func prefixKey(text string) string {
 	return spelling.NameWords(strings.TrimLeft(text, " "))
 }
 
-func (f *filterReading) wantGroups(per *audience.Per) {
+func (f *filterReading) wantGroups(per *audience.Per, models *modelView) {
 	if per != nil && per.Path != "" {
-		f.groups = append(f.groups, newGroupReading(per.Place, "per", per.Path))
+		f.groups = append(f.groups, newGroupReading(per.Place, "per", per.Path, models))
 	}
 }
 

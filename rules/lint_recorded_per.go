@@ -15,14 +15,13 @@ const longKeyList = 100
 // keyCheck collects evidence about the property by which a condition groups events.
 type keyCheck struct {
 	per     *audience.Per
+	path    checkedPath
 	long    int // events with a long list there
 	longest int
 }
 
 func (k *keyCheck) take(body map[string]any) {
-	path := newCheckedPath(k.per.Path)
-	object, _ := body[path.top].(map[string]any)
-	if key := lookup(object, path.rest); key.kind == listValue && len(key.list()) >= longKeyList {
+	if key := k.path.in(body); key.kind == listValue && len(key.list()) >= longKeyList {
 		k.long++
 		k.longest = max(k.longest, len(key.list()))
 	}
@@ -51,6 +50,7 @@ const groupValuesMax = 2000
 type groupReading struct {
 	at         audience.Place
 	word, path string
+	value      checkedPath
 	first      map[string]string // spellings by their key
 	split      map[string]bool   // the keys with a second spelling
 	example    string            // of those
@@ -60,12 +60,15 @@ type groupReading struct {
 	splitBy, blankBy senders
 }
 
-func newGroupReading(at audience.Place, word, path string) *groupReading {
-	return &groupReading{at: at, word: word, path: path, first: make(map[string]string), split: make(map[string]bool)}
+func newGroupReading(at audience.Place, word, path string, models *modelView) *groupReading {
+	return &groupReading{
+		at: at, word: word, path: path, value: models.path(path, nil),
+		first: make(map[string]string), split: make(map[string]bool),
+	}
 }
 
 func (g *groupReading) take(body map[string]any, from origin) {
-	x := newCheckedPath(g.path).in(body)
+	x := g.value.in(body)
 	for member := range x.scalars {
 		g.values++
 		if member.kind != textValue || len(member.text) > nameBytesMax {
@@ -93,7 +96,8 @@ func (g *groupReading) take(body map[string]any, from origin) {
 func (g *groupReading) findings(ignoreStrays bool) (ds audience.Diagnostics) {
 	note := func(by *senders, problem string) {
 		if !ignoreStrays || !by.few() {
-			ds = append(ds, audience.Diagnostic{Place: g.at, Note: true, Message: fmt.Sprintf("%s %s %s: fix the sender", g.word, g.path, problem)})
+			message := fmt.Sprintf("%s %s %s: fix %s", g.word, g.path, problem, g.value.source())
+			ds = append(ds, audience.Diagnostic{Place: g.at, Note: true, Message: message})
 		}
 	}
 	if len(g.split) > 0 {

@@ -24,6 +24,7 @@ type secondReading struct {
 	names    nameTable
 	compiler celCompiler
 	faults   senderReading
+	models   *modelView
 	// spent is the work done on values, less an allowance for each message. Beyond workMax, messages are skipped.
 	spent         int
 	ignoresStrays bool
@@ -72,6 +73,7 @@ type readingBuilder struct {
 	attributes map[string]*audience.Value
 	// bySubject has the definition's comparisons by the value that they compare.
 	bySubject map[string][]*comparisonReading
+	tables    []tableReading
 }
 
 // add adds a definition. One without a key cannot be edited, and is left out.
@@ -102,6 +104,9 @@ func (r *secondReading) add(d *audience.Definition, attributes map[string]*audie
 		for _, c := range same {
 			c.prepare(same, named)
 		}
+	}
+	for _, table := range b.tables {
+		table.read()
 	}
 	for _, f := range r.filters[firstFilter:] {
 		f.siblings = r.filters[firstFilter:]
@@ -139,7 +144,7 @@ func (b *readingBuilder) condition(c audience.Condition, at site) (known bool) {
 	case *audience.Count:
 		at = at.times(effectOfMore(c.Count))
 		f := b.filter(&c.Match, at)
-		f.wantGroups(c.Per)
+		f.wantGroups(c.Per, b.models)
 		f.ignoresRepeats = repeats.TestsPresence(c.Count)
 		b.since(c.Since, at)
 	case *audience.Aggregate:
@@ -157,7 +162,7 @@ func (b *readingBuilder) condition(c audience.Condition, at site) (known bool) {
 	case *audience.AttributeRef:
 		b.compareWith(c, &c.Comparison, at, "the attribute "+c.Path)
 	case *audience.ModelRows:
-		b.condition(c.ID, at.at("id").times(0))
+		b.modelRows(c, at)
 	case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.User:
 	default:
 		return false
@@ -200,18 +205,19 @@ func (b *readingBuilder) aggregate(c *audience.Aggregate, at site) {
 		events = at.times(effectOfMore(c.Operators))
 	}
 	f := b.filter(&c.Match, events.at("of"))
-	f.wantGroups(c.Per)
+	f.wantGroups(c.Per, b.models)
 	b.since(c.Since, events)
-	if c.Property == "" {
+	path := b.models.path(c.Property, nil)
+	if c.Property == "" || path.lacksRows() {
 		return
 	}
 	switch c.Kind {
 	case audience.Distinct:
-		f.groups = append(f.groups, newGroupReading(c.Place, "distinct", c.Property))
+		f.groups = append(f.groups, newGroupReading(c.Place, "distinct", c.Property, b.models))
 	case audience.First, audience.Last:
 		of := &audience.Comparison{Place: c.Place, Path: c.Property, Operators: c.Operators, IgnoreCase: c.IgnoreCase, ExactCase: c.ExactCase}
 		f.value = b.comparison(of, at, string(c.Kind)+" "+c.Property, f.subject()+c.Property)
-		f.value.paths = []checkedPath{newCheckedPath(c.Property)}
+		f.value.readAt(path)
 		f.value.forbidRelativeDates()
 	}
 }
@@ -251,11 +257,14 @@ func (b *readingBuilder) compareWith(source audience.Condition, of *audience.Com
 	var c *comparisonReading
 	switch source := b.resolve(source).(type) {
 	case *audience.Trait:
-		c = add("trait ", source.Path, checkedPath{"", source.Path})
+		c = add("trait ", source.Path, checkedPath{rest: source.Path})
 		b.ofTraits = append(b.ofTraits, c)
 	case *audience.ContextProperty:
-		c = add("context ", source.Path, checkedPath{"context", source.Path})
-		b.ofEvents = append(b.ofEvents, c)
+		if path := b.models.path("context."+source.Path, nil); !path.lacksRows() {
+			c = add("context ", source.Path)
+			c.readAt(path)
+			b.ofEvents = append(b.ofEvents, c)
+		}
 	case *audience.SessionProperty:
 		if paths := pathsOfEntry(source.Path); paths != nil {
 			c = add("session ", source.Path, paths...)
@@ -263,9 +272,12 @@ func (b *readingBuilder) compareWith(source audience.Condition, of *audience.Com
 			b.ofEvents = append(b.ofEvents, c)
 		}
 	case *audience.Aggregate:
-		if source.Property != "" && (source.Kind == audience.First || source.Kind == audience.Last) {
+		path := b.models.path(source.Property, nil)
+		ofOneEvent := source.Property != "" && (source.Kind == audience.First || source.Kind == audience.Last)
+		if ofOneEvent && !path.lacksRows() {
 			f := b.borrowedFilter(&source.Match)
-			c = add(f.subject(), source.Property, newCheckedPath(source.Property))
+			c = add(f.subject(), source.Property)
+			c.readAt(path)
 			f.value = c
 		}
 	}
@@ -305,8 +317,12 @@ func (b *readingBuilder) filter(m *audience.Match, at site) *filterReading {
 	f := newFilterReading(m, at)
 	for i := range m.Where {
 		w := &m.Where[i]
+		path := b.models.path(w.Path, rowFields(w))
+		if path.lacksRows() {
+			continue
+		}
 		c := b.comparison(w, at.at("where", w.Path), w.Path, f.subject()+w.Path)
-		c.paths = []checkedPath{newCheckedPath(w.Path)}
+		c.readAt(path)
 		f.where = append(f.where, c)
 	}
 	b.equalities(f)
@@ -338,7 +354,7 @@ func (b *readingBuilder) comparison(of *audience.Comparison, at site, label, sub
 		for i := range rows.Where {
 			w := &rows.Where[i]
 			field := b.comparison(w, inRows.at(w.Path), label+"."+w.Path, subject+"."+w.Path)
-			field.paths = []checkedPath{{"", w.Path}}
+			field.paths = []checkedPath{{rest: w.Path}}
 			c.rows = append(c.rows, field)
 		}
 	}

@@ -29,6 +29,8 @@ type valueCheck struct {
 	listed       bool    // some value was a list
 	failed       samples // values that did not satisfy it
 	badSamples   samples // values that could not be compared
+
+	lookups *lookupCheck // nil unless it reads the rows of a model
 }
 
 // samples are distinct values, as text.
@@ -38,14 +40,17 @@ type samples struct {
 }
 
 // checkedPath is a path within a top-level member of an event or, if top is empty, within the traits.
-type checkedPath struct{ top, rest string }
+type checkedPath struct {
+	top, rest string
+	row       *rowPath // set if it reads a model
+}
 
 // newCheckedPath splits a path as written in where.
 func newCheckedPath(path string) checkedPath {
 	if top, rest, ok := strings.Cut(path, "."); ok && (top == "context" || top == "traits") {
-		return checkedPath{top, rest}
+		return checkedPath{top: top, rest: rest}
 	}
-	return checkedPath{"properties", path}
+	return checkedPath{top: "properties", rest: path}
 }
 
 // gatewayRemedy says how a gateway can supply the path, or is empty if it cannot.
@@ -62,6 +67,9 @@ func (p checkedPath) gatewayRemedy() string {
 
 // in returns the value at the path in a message.
 func (p checkedPath) in(body map[string]any) value {
+	if p.row != nil {
+		return p.inModel(body)
+	}
 	if p.top != "" {
 		body, _ = body[p.top].(map[string]any)
 	}
@@ -87,7 +95,7 @@ func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *
 // newPropertyCheck checks the property that an aggregate reads. It must be a number for sum, avg, min and
 // max, satisfy the comparison for first and last, and exist for distinct.
 func newPropertyCheck(c *audience.Aggregate) *valueCheck {
-	of := &audience.Comparison{Place: c.Place, Path: c.Property, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
+	of := existenceOf(c.Place, c.Property)
 	needs := ""
 	switch c.Kind {
 	case audience.Sum, audience.Avg, audience.Min, audience.Max:
@@ -110,6 +118,9 @@ func (v *valueCheck) enough() bool {
 // take compares the value in a message.
 func (v *valueCheck) take(body map[string]any, now int64) bool {
 	v.taken++
+	if v.lookups != nil {
+		v.lookups.take(body)
+	}
 	holds := false
 	for _, path := range v.paths {
 		x := path.in(body)
@@ -177,6 +188,11 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 	if v.held {
 		return audience.Diagnostic{}, false
 	}
+	if v.lookups != nil {
+		if d, found := v.lookups.finding(of, names); found {
+			return d, true
+		}
+	}
 	d := audience.Diagnostic{Place: v.of.Place}
 	if v.found > 0 {
 		d.Message = fmt.Sprintf("no recorded %s has %s%s %s", of, v.what, v.of.Path, v.needs)
@@ -184,6 +200,10 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 		return d, true
 	}
 	d.Message = fmt.Sprintf("no recorded %s has %s%s", of, v.what, v.of.Path)
+	if v.lookups != nil {
+		d.Remedy = fmt.Sprintf("the rows of model %s that they name have no value there", v.lookups.path.id.model)
+		return d, true
+	}
 	for _, path := range v.paths {
 		if d.Remedy = path.gatewayRemedy(); d.Remedy != "" {
 			return d, true

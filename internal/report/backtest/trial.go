@@ -1,6 +1,7 @@
 package backtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -232,6 +233,9 @@ func (t *Trial) Transitions(audiences []membership.AudienceKey) int {
 
 // Unread reports the values of the messages that the definition could not compare.
 func Unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Message) audience.Diagnostics {
+	for _, m := range messages {
+		set = cmp.Or(m.Load, set) // the last rows of a test
+	}
 	s := set.Sightings([]*audience.Definition{d})
 	for _, m := range messages {
 		_ = sight(s, set, m, m.At, nil) // each was applied before

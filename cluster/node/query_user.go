@@ -102,7 +102,7 @@ func (s *services) explain(ctx context.Context, n *actors.Node, q *past.Question
 	}
 }
 
-// compileDraft sets q.Set and q.PlayMerged if the query has a draft.
+// compileDraft sets q.Set, q.SetAt and q.PlayMerged if the query has a draft.
 func (s *services) compileDraft(ctx context.Context, q *past.Question) error {
 	if q.Draft == "" {
 		return nil
@@ -118,5 +118,9 @@ func (s *services) compileDraft(ctx context.Context, q *past.Question) error {
 	q.Audience = draft.Audience
 	q.PlayMerged = installation.PlayMerged
 	q.Set, err = installation.Alone(ctx, draft)
-	return draftError(err)
+	if err != nil {
+		return draftError(err)
+	}
+	q.SetAt, err = installation.AcrossLoads(ctx, q.Set)
+	return err
 }

@@ -14,8 +14,8 @@ func (r *Reader) AddNearMisses(
 	ctx context.Context, q *Question, x *membership.Explanation, read func() ([]*journal.Event, error),
 ) (err error) {
 	set := q.Set
-	if set == nil {
-		if set, err = r.ruleSet(ctx, x.Revision); err != nil {
+	if sets := r.ruleSets(q); sets != nil {
+		if set, err = sets(ctx, x.Revision); err != nil {
 			return err
 		}
 	}

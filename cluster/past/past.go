@@ -78,6 +78,8 @@ type Question struct {
 	Draft string `json:"draft,omitempty"`
 	// Set is the compiled Draft, or nil.
 	Set *rules.RuleSet `json:"-"`
+	// SetAt returns Set with the rows of a revision. It is nil if Set reads no stored model.
+	SetAt replay.RuleSets `json:"-"`
 	// PlayMerged, if set, replays the user's merged ids, whose logged histories lack the state of Set's conditions.
 	PlayMerged func(context.Context, *rules.RuleSet, *replay.Shared, map[membership.UserKey]bool) error `json:"-"`
 }
@@ -238,8 +240,8 @@ func addStored(q *Question, x *membership.Explanation, now *actors.Inspection, h
 // prepare reads a user's identity merges, and returns the rule set that precedes their messages.
 func (r *Reader) prepare(ctx context.Context, q *Question, shared *replay.Shared, messages replay.Source) (set *rules.RuleSet, err error) {
 	set = q.Set
-	if set == nil {
-		if set, err = r.firstRuleSet(ctx, messages); err != nil {
+	if sets := r.ruleSets(q); sets != nil {
+		if set, err = r.firstRuleSet(ctx, sets, messages); err != nil {
 			return nil, err
 		}
 	}
@@ -251,31 +253,51 @@ func (r *Reader) prepare(ctx context.Context, q *Question, shared *replay.Shared
 	for _, t := range responses {
 		senders[t.From] = true
 	}
-	return set, q.PlayMerged(ctx, set, shared, senders)
+	return set, q.PlayMerged(ctx, cmp.Or(q.Set, set), shared, senders)
 }
 
-// ruleSet returns the rule set of a revision.
+// ruleSets returns the rule sets of a query's replay, or nil if its draft stays the same throughout.
+func (r *Reader) ruleSets(q *Question) replay.RuleSets {
+	if q.Set != nil {
+		return q.SetAt
+	}
+	return r.ruleSet
+}
+
+// ruleSet returns the rule set of a revision, with its rows.
 func (r *Reader) ruleSet(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
-	if set := r.active(revision); set != nil {
+	if set := cmp.Or(r.active(revision), r.cached(revision)); set != nil {
 		return set, nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.sets, func(s *rules.RuleSet) bool { return s.Revision() == revision }); i >= 0 {
-		return r.sets[i], nil
-	}
-	_, set, err := r.definitions.RuleSet(ctx, revision)
+	_, set, err := r.definitions.BoundRuleSet(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
+	if set.Rows() == nil && !set.IsLoad() { // the cache must not keep old tables in memory
+		r.cache(set)
+	}
+	return set, nil
+}
+
+func (r *Reader) cached(revision uint64) *rules.RuleSet {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.sets, func(s *rules.RuleSet) bool { return s.Revision() == revision }); i >= 0 {
+		return r.sets[i]
+	}
+	return nil
+}
+
+func (r *Reader) cache(set *rules.RuleSet) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if len(r.sets) == setsMax {
 		r.sets = slices.Delete(r.sets, 0, 1)
 	}
 	r.sets = append(r.sets, set)
-	return set, nil
 }
 
-func (r *Reader) firstRuleSet(ctx context.Context, messages replay.Source) (*rules.RuleSet, error) {
+func (r *Reader) firstRuleSet(ctx context.Context, sets replay.RuleSets, messages replay.Source) (*rules.RuleSet, error) {
 	revision, err := r.definitions.Newest(ctx)
 	if err == nil {
 		revision, err = messages.FirstRevision(ctx, revision)
@@ -283,7 +305,7 @@ func (r *Reader) firstRuleSet(ctx context.Context, messages replay.Source) (*rul
 	if err != nil {
 		return nil, err
 	}
-	return r.ruleSet(ctx, revision)
+	return sets(ctx, revision)
 }
 
 // play applies a user's messages up to q.At, and explains that time.
@@ -292,9 +314,7 @@ func (r *Reader) play(ctx context.Context, q *Question, pl *replay.Player, own *
 	if q.From > 0 {
 		a.course = dryrun.NewCourse(a.run, q.Key, q.Audience, q.From)
 	}
-	if q.Set == nil {
-		pl.RuleSets = r.ruleSet
-	}
+	pl.RuleSets = r.ruleSets(q)
 	pl.Transition = a.onTransition
 	pl.Before = func(_ *dryrun.Run, m *replay.Message) error {
 		if m.At > q.At {

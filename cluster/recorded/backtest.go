@@ -26,7 +26,7 @@ type Hindsight struct {
 	People  Pair    `json:"people"`  // users who were members at any time
 	Changes Pair    `json:"changes"` // entries and exits
 	New     []Late  `json:"new"`     // examples of Entered, the latest first
-	Begins  int64   `json:"begins"`  // the start of the log; nothing earlier is known
+	Begins  int64   `json:"begins"`  // the start of the log, or a later first load of a model; nothing earlier is known
 	// Unknown has the conditions that make the result incomplete.
 	Unknown []Unknown `json:"unknown,omitempty"`
 	// Sends is set if the request names a channel.
@@ -90,7 +90,7 @@ func (r *Installation) backtest(ctx context.Context, draft *audience.Definition,
 		return nil, err
 	}
 	h.conclude(with, without)
-	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h}, nil
+	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h, Unloaded: with.unloaded}, nil
 }
 
 // playSide replays one side of a backtest: a definition and those that it refers to.
@@ -103,11 +103,18 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 	since, until := s.at[0], s.at[pointsMax-1]
 	needed := closure(activeCopy(d, key), defs, capsOf(defs))
 	dropLaterSchedules(needed, until)
-	set, err := r.compile(ctx, 1, needed)
+	set, err := r.compileBound(ctx, 1, needed)
 	if err != nil {
 		return err
 	}
-	re := &Replay{installation: r, set: set}
+	for _, u := range UnloadedOf(set, key) {
+		u.Audience = d.Audience
+		s.unloaded = append(s.unloaded, u)
+	}
+	re, err := r.newReplay(ctx, set)
+	if err != nil {
+		return err
+	}
 	if err := re.prepare(ctx, p, p+1, since-int64(set.Recency(key))); err != nil {
 		return err
 	}
@@ -126,15 +133,19 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 		if m.At > until {
 			return ErrEnough
 		}
+		if m.Revision > 0 && len(UnloadedOf(run.Rules(), key)) > len(s.unloaded) {
+			h.Begins = max(h.Begins, m.At) // until this change, it lacked rows that it has today
+		}
 		return s.advance(run, m.At)
 	}})
 	if err != nil {
 		return err
 	}
-	h.Begins, err = r.completeSince(ctx, re.Horizons[p])
+	begins, err := r.completeSince(ctx, re.Horizons[p])
 	if err != nil {
 		return err
 	}
+	h.Begins = max(h.Begins, begins)
 	for _, u := range re.Unknown(key, since) {
 		u.Condition = strings.ReplaceAll(u.Condition, string(backtested), string(d.Audience))
 		if !slices.Contains(h.Unknown, u) {
@@ -170,39 +181,49 @@ func (r *Installation) completeSince(ctx context.Context, own rules.Horizon) (in
 	return since, nil
 }
 
-// Alone compiles a draft with the definitions that it depends on, and nothing else.
+// Alone compiles a draft with the definitions that it depends on, and nothing else. It has the newest rows.
 func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*rules.RuleSet, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.compile(ctx, 1, closure(activeCopy(draft, draft.Audience), defs, capsOf(defs)))
+	return r.compileBound(ctx, 1, closure(activeCopy(draft, draft.Audience), defs, capsOf(defs)))
 }
 
 // Conn returns the connection through which it reads.
 func (r *Installation) Conn() *bus.Conn { return r.conn }
 
-// Entities compiles only the entities and attributes, as they would be after applying the drafts.
+// Entities compiles only the entities, models and attributes, as they would be after applying the drafts. It reads no rows.
 func (r *Installation) Entities(ctx context.Context, drafts []*audience.Definition) (*rules.RuleSet, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
 	}
-	entities := slices.DeleteFunc(withDrafts(defs, drafts), func(d audience.Versioned) bool { return d.Entity == nil && d.Attribute() == "" })
-	return r.compile(ctx, 0, entities)
+	isOther := func(d audience.Versioned) bool { return d.Entity == nil && d.Model == nil && d.Attribute() == "" }
+	_, set, err := r.compile(ctx, 0, slices.DeleteFunc(withDrafts(defs, drafts), isOther))
+	return set, err
 }
 
-// compile compiles definitions with the level and the settings of the newest revision.
-func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
+// compile compiles definitions with the level and the settings of the newest revision, whose manifest it returns too.
+func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*bus.Manifest, *rules.RuleSet, error) {
 	manifest, err := r.conn.Definitions().Manifest(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	set, err := rules.CompileAt(rules.EvaluationVersion, manifest.Level(), revision, defs)
 	if err != nil {
+		return nil, nil, err
+	}
+	return &manifest, manifest.Configure(set), nil
+}
+
+// compileBound is compile with the rows of the newest revision.
+func (r *Installation) compileBound(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
+	manifest, set, err := r.compile(ctx, revision, defs)
+	if err != nil {
 		return nil, err
 	}
-	return manifest.Configure(set), nil
+	return r.conn.Definitions().Bind(ctx, manifest, set)
 }
 
 func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]*audience.Definition, error) {
@@ -275,6 +296,8 @@ type backtestSide struct {
 	other   *backtestSide // for the draft's side: that of the active definition, which is played first
 	entries []Late        // during the reported period, of the users whom other never has
 	sends   *sendCounter  // for the draft's side of a campaign's backtest
+
+	unloaded []Unloaded // under the newest revision
 }
 
 func newSide(at []int64) *backtestSide {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -27,6 +29,8 @@ type Cost struct {
 	Nanoseconds float64                `json:"nanoseconds"` // per event, on one processor
 	Bytes       float64                `json:"bytes"`       // stored per user
 	Changes     float64                `json:"changes"`     // entries and exits per 1,000 events
+	// Unloaded is set if the audience was measured without rows that it needs.
+	Unloaded []Unloaded `json:"unloaded,omitempty"`
 }
 
 const (
@@ -50,11 +54,11 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
 	wanted := closure(defs[key], defs, nil)
-	with, err := r.compile(ctx, 1, wanted)
+	with, err := r.compileBound(ctx, 1, wanted)
 	if err != nil {
 		return nil, err
 	}
-	without, err := r.compile(ctx, 1, wanted[1:])
+	without, err := r.compileBound(ctx, 1, wanted[1:])
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +67,12 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		return nil, err
 	}
 	config := SessionConfig(&r.Settings)
-	c := &Cost{Audience: key}
+	c := &Cost{Audience: key, Unloaded: UnloadedOf(with, key)}
 	full, bare := measureCost(with, config, tried, key), measureCost(without, config, tried, key)
+	if slices.ContainsFunc(with.ModelReads(key), func(read model.Read) bool { return read.ID != "" }) {
+		full.took += timeDecoding(with, tried) // an event looks its row up when it is decoded
+		bare.took += timeDecoding(without, tried)
+	}
 	if c.Events, c.People = full.events, full.users; c.Events > 0 {
 		c.Nanoseconds = max(0, float64(full.took-bare.took)/float64(c.Events))
 		c.Bytes = max(0, float64(full.size-bare.size)/float64(max(1, c.People)))
@@ -135,4 +143,18 @@ func measureCost(set *rules.RuleSet, config session.Config, messages []dryrun.Me
 		out = t
 	}
 	return out
+}
+
+// timeDecoding returns how long the fastest of some rounds takes to decode the messages.
+func timeDecoding(set *rules.RuleSet, messages []dryrun.Message) time.Duration {
+	fastest := time.Duration(math.MaxInt64)
+	var decoded dryrun.Decoded
+	for range costRounds {
+		began := time.Now()
+		for i := range messages {
+			decoded.Decode(set, messages[i])
+		}
+		fastest = min(fastest, time.Since(began))
+	}
+	return fastest
 }

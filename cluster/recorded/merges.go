@@ -77,7 +77,7 @@ func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored)
 		return nil
 	}
 	if snapshot, unusable := partition.DecodeSnapshot(stored.Data); unusable == nil {
-		set, err := h.At(ctx, snapshot.Revision)
+		set, err := h.sets.withoutRows(ctx, snapshot.Revision)
 		if err != nil {
 			return err
 		}

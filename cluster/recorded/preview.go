@@ -36,6 +36,7 @@ type Preview struct {
 	definitions  []audience.Versioned // of next
 	next         *rules.RuleSet
 	opened       *rules.RuleSet // see [Preview.openedRules]; nil until it is needed
+	unloaded     []Unloaded     // of the drafts
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int
@@ -54,6 +55,10 @@ type Preview struct {
 	changing bool
 	exits    map[exit]bool // that the drafts cause
 }
+
+// loadsDuringPreviewMax is how many revisions a preview leaves free for the loads that arrive while it counts. A run
+// that had reached the revision of the drafts would ignore them, and report that nothing changes.
+const loadsDuringPreviewMax = 1 << 20
 
 type exit struct {
 	user     membership.UserKey
@@ -94,9 +99,16 @@ func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Defini
 		kept = nil
 	}
 	v.definitions = withDrafts(kept, slices.Concat(probes, drafts))
-	v.next, err = r.compile(ctx, h.Newest+1, v.definitions)
+	revision := h.Newest + 1
+	if slices.ContainsFunc(v.definitions, func(d audience.Versioned) bool { return d.Model != nil }) {
+		revision += loadsDuringPreviewMax
+	}
+	v.next, err = r.compileBound(ctx, revision, v.definitions)
 	if err != nil {
 		return nil, err
+	}
+	for _, d := range drafts {
+		v.unloaded = append(v.unloaded, UnloadedOf(v.next, d.Audience)...)
 	}
 	v.linked, err = r.hasMerges(ctx)
 	return v, err
@@ -147,6 +159,7 @@ func (v *Preview) forecastWith(ctx context.Context, p int, try func(context.Cont
 		At: time.Now().UnixMilli(), Done: 1, Of: v.installation.Settings.Partitions,
 		Audiences: make(map[membership.AudienceKey]*Moves), Conditions: make([]int, v.probes), People: []Mover{}, Rough: v.linked && v.recalled[v.next.Revision()] == nil,
 	}
+	f.Unloaded = v.unloaded
 	v.forecast, v.changing = f, false
 	if err := try(ctx, p); err != nil {
 		return nil, fmt.Errorf("partition %d: %w", p, err)
@@ -192,6 +205,14 @@ type ruleChanger struct {
 	recalled bool // include anonymous history
 }
 
+// withRows returns a drafted rule set with the rows that the run has reached, so that no load counts as the drafts' effect.
+func (r *ruleChanger) withRows(drafted *rules.RuleSet) *rules.RuleSet {
+	if rows := r.run.Rules().Rows(); len(rows) > 0 {
+		return drafted.WithRows(rows)
+	}
+	return drafted
+}
+
 // applyDrafts activates the drafts for all users of a run, and counts the result. Stored revisions that the
 // partition has not activated yet are applied first.
 func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
@@ -226,7 +247,7 @@ func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
 		return err
 	}
 	v.changing, v.exits = true, make(map[exit]bool)
-	if err := v.replace(r, v.next); err != nil {
+	if err := v.replace(r, r.withRows(v.next)); err != nil {
 		return err
 	}
 	r.run.Sessions(func(s *session.Session) { v.countDelayed(s, waited[s.Key()]) })
@@ -273,7 +294,7 @@ func (v *Preview) atCheckpoint(ctx context.Context, p int) (*replay.Player, *par
 	var set *rules.RuleSet
 	if c == nil {
 		c = &partition.Checkpoint{}
-		set, err = v.history.first(ctx, p)
+		set, err = v.history.sets.first(ctx, p)
 	} else {
 		set, err = v.history.At(ctx, c.Revision)
 	}

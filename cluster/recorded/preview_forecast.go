@@ -35,6 +35,8 @@ type Forecast struct {
 	Recipients []Recipients `json:"recipients,omitempty"`
 	// Discards has the conditions whose history the change discards for some users, by their id in hexadecimal.
 	Discards map[string]Discarded `json:"discards,omitempty"`
+	// Unloaded has the drafts that depend on rows which no load has brought. Their counts are those before that load.
+	Unloaded []Unloaded `json:"unloaded,omitempty"`
 	// Large counts the users who were omitted because their snapshot was replaced while its parts were read.
 	Large int `json:"large,omitempty"`
 	// Messages has the last counted sequence of each partition's log.
@@ -128,6 +130,7 @@ func (f *Forecast) Add(other *Forecast) {
 	f.Done, f.Large = f.Done+other.Done, f.Large+other.Large
 	f.Messages, f.Pending = append(f.Messages, other.Messages...), max(f.Pending, other.Pending)
 	f.Partial = f.Partial || other.Partial
+	f.Unloaded = other.Unloaded // the same in all partitions
 	if f.Audiences == nil {
 		f.Audiences, f.People = make(map[membership.AudienceKey]*Moves), []Mover{}
 	}
@@ -172,10 +175,12 @@ func probesOf(draft *audience.Definition) []*audience.Definition {
 	return probes
 }
 
-// conditionsOf lists a condition and its descendants, without the values of formulas.
+// conditionsOf lists a condition and its descendants, without the values of formulas and the ids of models.
 func conditionsOf(c audience.Condition) []audience.Condition {
 	all := []audience.Condition{c}
-	if _, formula := c.(*audience.Formula); !formula {
+	switch c.(type) {
+	case *audience.Formula, *audience.ModelRows:
+	default:
 		for _, inner := range c.Inner() {
 			all = append(all, conditionsOf(inner)...)
 		}

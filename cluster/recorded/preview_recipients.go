@@ -49,7 +49,7 @@ func (v *Preview) countRecipients(ctx context.Context, r *ruleChanger) (err erro
 		}
 	}
 	if v.opened != v.next {
-		if err := v.replace(r, v.opened); err != nil {
+		if err := v.replace(r, r.withRows(v.opened)); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func (v *Preview) openedRules(ctx context.Context) (*rules.RuleSet, error) {
 	if !differs {
 		return v.next, nil
 	}
-	return v.installation.compile(ctx, v.next.Revision()+1, definitions)
+	return v.installation.compileBound(ctx, v.next.Revision()+1, definitions)
 }
 
 func (v *Preview) recipientsOf(d *audience.Definition, r *ruleChanger) Recipients {

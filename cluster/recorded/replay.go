@@ -26,7 +26,8 @@ type Replay struct {
 	Horizons map[int]rules.Horizon
 
 	installation *Installation
-	history      *History       // nil if set is active throughout
+	history      *History       // nil if the definitions of set are active throughout
+	sets         *revisionSets  // nil if set itself is, because it reads no model
 	set          *rules.RuleSet // the last one
 	shared       *replay.Shared
 	selected     map[int]selection
@@ -47,15 +48,24 @@ func (h *History) Replay(ctx context.Context, from int64) (*Replay, error) {
 	if len(h.drafts) == 0 {
 		since = 0
 	}
-	re := &Replay{installation: r, history: h, set: set}
+	re := &Replay{installation: r, history: h, sets: h.sets, set: set}
 	return re, re.prepare(ctx, 0, r.Settings.Partitions, since)
 }
 
 // Replay prepares a replay of all partitions under one rule set. It may omit the users without a message since a
-// time, in Unix milliseconds.
+// time, in Unix milliseconds. Models have the rows of each position in the logs.
 func (r *Installation) Replay(ctx context.Context, set *rules.RuleSet, since int64) (*Replay, error) {
-	re := &Replay{installation: r, set: set}
+	re, err := r.newReplay(ctx, set)
+	if err != nil {
+		return nil, err
+	}
 	return re, re.prepare(ctx, 0, r.Settings.Partitions, since)
+}
+
+// newReplay returns a replay in which the definitions of a rule set are active throughout.
+func (r *Installation) newReplay(ctx context.Context, set *rules.RuleSet) (*Replay, error) {
+	sets, err := r.acrossLoads(ctx, set)
+	return &Replay{installation: r, sets: sets, set: set}, err
 }
 
 // prepare selects the users of the partitions from first up to end, exclusive, and plays the ids that were merged
@@ -90,7 +100,12 @@ func (re *Replay) prepare(ctx context.Context, first, end int, since int64) (err
 
 // PlayMerged plays merged ids under a rule set, so that shared has the histories that they would have sent.
 func (r *Installation) PlayMerged(ctx context.Context, set *rules.RuleSet, shared *replay.Shared, ids map[membership.UserKey]bool) error {
-	return (&Replay{installation: r, set: set, shared: shared}).playMerged(ctx, ids, chainMax)
+	re, err := r.newReplay(ctx, set)
+	if err != nil {
+		return err
+	}
+	re.shared = shared
+	return re.playMerged(ctx, ids, chainMax)
 }
 
 // playMerged plays keys of any partitions. Those that have received a history are played again after its sender, up
@@ -125,9 +140,9 @@ func (re *Replay) Play(ctx context.Context, p int, o replay.Observer) (*dryrun.R
 func (re *Replay) play(ctx context.Context, p int, users selection, o replay.Observer) (run *dryrun.Run, err error) {
 	r, set := re.installation, re.set
 	var sets replay.RuleSets
-	if re.history != nil {
-		sets = re.history.At
-		if set, err = re.history.first(ctx, p); err != nil {
+	if re.sets != nil {
+		sets = re.sets.at
+		if set, err = re.sets.first(ctx, p); err != nil {
 			return nil, err
 		}
 	}
@@ -172,7 +187,7 @@ func (re *Replay) seed(ctx context.Context, pl *replay.Player, p int, users sele
 		return whole, err
 	}
 	changes := r.ofKinds(p, subject.KindRules)
-	if re.history != nil {
+	if re.sets != nil {
 		changes = r.ofKinds(p, subject.KindRules, subject.KindTransfers).Of(users.keys.filter())
 	}
 	return r.traced(ctx, p, trails, after, changes)
@@ -218,8 +233,10 @@ func (re *Replay) Knows(name membership.AudienceKey, key membership.UserKey, at 
 		return false
 	}
 	if _, found := re.gaps[name]; !found {
-		for _, set := range re.history.sets { // the order does not matter
-			re.gaps[name] = append(re.gaps[name], set.Gaps(name)...)
+		for _, c := range re.sets.compiled { // the order does not matter
+			if !c.set.IsLoad() {
+				re.gaps[name] = append(re.gaps[name], c.set.Gaps(name)...)
+			}
 		}
 	}
 	b := re.shared.Baselines[key]

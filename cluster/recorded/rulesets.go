@@ -25,7 +25,7 @@ type History struct {
 	installation *Installation
 	level        level.Level // of the latest revision
 	drafts       []*audience.Definition
-	sets         map[uint64]*rules.RuleSet
+	sets         *revisionSets
 	// current has the newest definitions, for the drafts' dependencies that an old revision lacks.
 	current map[membership.AudienceKey]*audience.Definition
 }
@@ -39,7 +39,11 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 	}
 	h := &History{
 		installation: r, Newest: manifest.Revision, level: manifest.Level(),
-		sets: make(map[uint64]*rules.RuleSet), current: byKey(defs),
+		sets: r.newRevisionSets(manifest.Revision), current: byKey(defs),
+	}
+	h.sets.compile = h.compile
+	if len(drafts) == 0 {
+		h.sets.active = r.InForce
 	}
 	if h.drafts, err = listdef.Resolve(h.current, drafts, false); err != nil {
 		return nil, err
@@ -47,20 +51,18 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 	if len(byKey(drafts)) < len(drafts) {
 		return nil, audience.CheckSet(drafts) // its error locates both definitions of a key
 	}
-	_, err = h.At(ctx, manifest.Revision) // report invalid drafts at once
+	_, err = h.sets.withoutRows(ctx, manifest.Revision) // report invalid drafts at once
 	return h, err
 }
 
-// At returns the rule set of a revision.
+// At returns the rule set of a revision, with that revision's rows.
 func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
-	if set := h.sets[revision]; set != nil {
-		return set, nil
-	}
-	if inForce := h.installation.InForce; inForce != nil && len(h.drafts) == 0 {
-		if set := inForce(revision); set != nil {
-			return set, nil
-		}
-	}
+	return h.sets.at(ctx, revision)
+}
+
+// compile returns the rule set of an edit, with the drafts.
+func (h *History) compile(ctx context.Context, edit *bus.Manifest) (*rules.RuleSet, error) {
+	revision := edit.Revision
 	manifest, installed, err := h.installation.conn.Definitions().Revision(ctx, revision)
 	if err != nil {
 		return nil, err
@@ -93,9 +95,7 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 	if err != nil {
 		return nil, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	set = manifest.Configure(set)
-	h.sets[revision] = set
-	return set, nil
+	return manifest.Configure(set), nil
 }
 
 // Message is a message of a log.
@@ -118,16 +118,6 @@ func (h *History) successor(ctx context.Context, revision uint64) (*rules.RuleSe
 		return nil, err
 	}
 	return h.At(ctx, min(next, h.Newest))
-}
-
-// first returns the rule set that was active at the start of a partition's log. The first change in the log
-// names it.
-func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
-	revision, err := h.installation.ofKinds(p, subject.KindRules).FirstRevision(ctx, h.Newest)
-	if err != nil {
-		return nil, err
-	}
-	return h.At(ctx, revision)
 }
 
 // RevisionsAt returns the distinct revisions that the logs had at a past instant, in Unix milliseconds. A log that has
@@ -168,7 +158,7 @@ func (r *Installation) revisionAt(ctx context.Context, p int, at int64) (revisio
 //
 // Deprecated: Its users start empty, which is wrong for those who are older than the log. Use [History.Replay].
 func (h *History) Run(ctx context.Context, p int, emit func(*membership.Published), give dryrun.Give) (*dryrun.Run, error) {
-	set, err := h.first(ctx, p)
+	set, err := h.sets.first(ctx, p)
 	if err != nil {
 		return nil, err
 	}

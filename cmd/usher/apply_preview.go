@@ -154,6 +154,9 @@ func sayMoves(term *terminal, key membership.AudienceKey, m recorded.Moves) {
 // they are not among the entries that the change itself causes.
 func formatForecast(plan *admin.Plan, f *recorded.Forecast, key membership.AudienceKey) string {
 	m := f.Moves(key)
+	if i := slices.IndexFunc(f.Unloaded, func(u recorded.Unloaded) bool { return u.Audience == key }); i >= 0 {
+		return formatUnloaded(m, f.Unloaded[i])
+	}
 	announced := slices.ContainsFunc(plan.Announcements, func(a control.Announcement) bool { return a.Audience == key })
 	if !announced || m.Enter+m.Return > 0 {
 		return formatMoves(m)
@@ -164,6 +167,15 @@ func formatForecast(plan *admin.Plan, f *recorded.Forecast, key membership.Audie
 		}
 	}
 	return formatMoves(m)
+}
+
+// formatUnloaded is formatMoves for an audience that waits for a load. Users may still move before that load.
+func formatUnloaded(m recorded.Moves, u recorded.Unloaded) string {
+	unknown := fmt.Sprintf("its members cannot be previewed, because %s", u)
+	if m.Enter+m.Leave == 0 {
+		return unknown
+	}
+	return fmt.Sprintf("%s; before that load, %d enter and %d of %s leave", unknown, m.Enter, m.Leave, count(m.Members, "member"))
 }
 
 func formatMoves(m recorded.Moves) string {

@@ -13,6 +13,7 @@ import (
 // offlineFlags are --log and the flags that say how validate, explain and simulate read it.
 type offlineFlags struct {
 	logFlags
+	modelFlags
 	placeholders placeholderList
 	log          string
 	replaced     []string // earlier values of --log
@@ -21,6 +22,7 @@ type offlineFlags struct {
 func (o *offlineFlags) addOfflineFlags(cmd *cobra.Command, usage string) {
 	cmd.Flags().Var(logValue{o}, "log", usage)
 	o.placeholders.addTo(cmd.Flags())
+	o.addModelFlag(cmd)
 	o.addLogFlags(cmd)
 }
 
@@ -45,7 +47,7 @@ func (o *offlineFlags) sayIgnored(term *terminal, cmd *cobra.Command) {
 	for _, name := range o.replaced {
 		term.say("warning: --log %s is not read, because a later --log replaces it; to read several files, pass their folder", name)
 	}
-	for _, name := range append(columnFlagNames(), "placeholders", "sort", "column-type", "format", "encoding", "sheet", "accept") {
+	for _, name := range append(columnFlagNames(), "placeholders", "model", "sort", "column-type", "format", "encoding", "sheet", "accept") {
 		if o.log == "" && cmd.Flags().Changed(name) {
 			term.say("warning: --%s has no effect without --log", name)
 		}

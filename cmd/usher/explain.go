@@ -44,9 +44,9 @@ sequences, lifecycle delays, and the next time-based change. Operators also see
 the near miss: the latest event of the right name that failed a filter.
 
 By default a running node explains the present. --at replays the user's retained
-log up to TIME, under the definitions that were active then. --then evaluates a
-hypothetical event or trait update. --audiences with --log works offline, on a
-file that is read as by usher simulate.
+log up to TIME, under the definitions and the models' rows of then. --then
+evaluates a hypothetical event or trait update. --audiences with --log works
+offline; it reads that file and --model as usher simulate does.
 
 Without --at or --log, warnings about values of the wrong type cover the user's
 whole partition since its last failover or rebalance. With operator permissions,
@@ -161,7 +161,7 @@ func mayReadDefinitions(ctx context.Context, nc *nats.Conn) bool {
 
 // explainFile explains a membership from the event log of --log.
 func explainFile(ctx context.Context, term *terminal, flags *explainFlags, name membership.AudienceKey, key membership.UserKey) (*membership.Explanation, error) {
-	_, set, err := loadRuleSet(ctx, term, flags.audiences)
+	_, set, err := flags.loadRuleSet(ctx, term, flags.audiences)
 	if err != nil {
 		return nil, err
 	}

@@ -61,9 +61,13 @@ event table (CSV, Parquet, .xlsx, a JSON array), a folder or an s3:// prefix;
 tables and folders are always sorted. --key, --time and the like name a table's
 columns.
 
+Rules that read a model need its rows: --model product=products.csv. The file is
+read as by the model's sync, if PATH has it. Otherwise its key is the column id,
+NAME_id, or the last name of one of the model's id paths.
+
 --from 2h replays a live installation's retained log instead, and prints the
-transitions of the last two hours. It uses the definitions that were active at
-each point, with those in PATH replacing or adding to them.
+transitions of the last two hours. It uses the definitions and the models' rows
+of each point, with the definitions in PATH replacing or adding to them.
 
 --diff prints only the transitions that differ from the live ones, with an
 "only" field that names the side, and exits with 3 if there are any. Transitions
@@ -94,7 +98,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addSessionFlags(f, "")
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	markAlternatives(f, []string{"from", "diff"}, []string{"log", "members", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "forget-blank", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	markAlternatives(f, []string{"from", "diff"}, []string{"log", "members", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "forget-blank", "placeholders", "model", "strict", "sort", "column-type", "format", "encoding"})
 	markAlternatives(f, []string{"from", "diff"}, columnFlagNames())
 	return cmd
 }
@@ -115,6 +119,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--forget-anonymous applies to a file and cannot be combined with --from")
 	case s.from > 0 && changed("forget-blank"):
 		return usagef("--forget-blank applies to a file and cannot be combined with --from")
+	case s.from > 0 && changed("model"):
+		return usagef("--model applies to a file and cannot be combined with --from, which reads the installation's rows")
 	case s.from > 0 && s.members:
 		return usagef("--members applies to a file and cannot be combined with --from")
 	case s.from > 0:
@@ -147,7 +153,7 @@ func parseTime(what, text string) (int64, error) {
 }
 
 func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
-	documents, set, err := loadRuleSet(ctx, term, flags.audiences)
+	documents, set, err := flags.loadRuleSet(ctx, term, flags.audiences)
 	if err != nil {
 		return err
 	}
@@ -210,19 +216,6 @@ func writeMemberships(out io.Writer, members []backtest.Member) error {
 		}
 	}
 	return nil
-}
-
-// loadRuleSet compiles the definitions of a file or directory.
-func loadRuleSet(ctx context.Context, term *terminal, path string) (*documents, *rules.RuleSet, error) {
-	documents, err := readDocuments(ctx, term, []string{path})
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, d := range documents.parsed.EmptyFiles() {
-		term.say("warning: %s", d)
-	}
-	set, err := documents.compile(ctx, term)
-	return documents, set, err
 }
 
 // compile builds the rule set that the definitions would have as an installation's first revision. Every reference

@@ -42,6 +42,9 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	}
 	term.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.Messages, "message"),
 		count(l.Users, "user"), count(l.Rejected, "message"), count(l.RuleChanges(), "change"), formatSince(l.First))
+	if l.Loads() > 0 {
+		term.say("with the rows of %s of models", count(l.Loads(), "load"))
+	}
 	sayStart(term, l)
 	misread, err := l.Misreadings(ctx)
 	if err != nil {
@@ -121,6 +124,9 @@ func sayStart(term *terminal, l *backtest.Live) {
 		}
 		for _, u := range l.Unknown(key) {
 			term.say("%s", backtest.Incomplete(key, u))
+		}
+		for _, u := range l.Unloaded(key) {
+			term.say("%s", backtest.LacksRows(u))
 		}
 	}
 }

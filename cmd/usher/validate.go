@@ -30,6 +30,7 @@ conditions that no event satisfies, values of the wrong type, and audiences with
 more transitions per event than --budget. The default budget applies only to
 audiences whose users often enter again within minutes. --from 24h does the same
 on a live installation's log, and allows references to its active audiences.
+With --log, rules that read a model need its rows, as in usher simulate.
 
 Warnings leave the exit code 0. With --strict, all but lenient ones make it 3.
 A log of which every line is rejected is an error.`,
@@ -101,6 +102,13 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	if set != nil {
 		warnings = documents.parsed.Sorted(append(warnings, documents.parsed.WarningsIfComplete()...))
 	}
+	if flags.log != "" {
+		var ofColumns audience.Diagnostics
+		if set, ofColumns, err = flags.withRows(ctx, term, documents, set); err != nil {
+			return err
+		}
+		warnings = appendNew(warnings, ofColumns)
+	}
 	if flags.log != "" || flags.from > 0 {
 		t, err := documents.trial(ctx, term, flags, set)
 		if err != nil {
@@ -118,6 +126,17 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		return &mismatchError{count(n, "warning")}
 	}
 	return nil
+}
+
+// appendNew appends the findings that are not reported yet.
+func appendNew(found, more audience.Diagnostics) audience.Diagnostics {
+	for _, d := range more {
+		same := func(other audience.Diagnostic) bool { return other.Place == d.Place && other.Message == d.Message }
+		if !slices.ContainsFunc(found, same) {
+			found = append(found, d)
+		}
+	}
+	return found
 }
 
 func reportValid(term *terminal, documents *documents, warnings audience.Diagnostics) error {

@@ -59,16 +59,29 @@ func (l *linter) entityTrait(d *Definition, at Place, path string) {
 
 func (l *linter) entityProperty(d *Definition, at Place, path string) {
 	e, rest := l.entityOfPath(path)
-	if e == nil || strings.HasPrefix(e.ID, e.Name+".") || testsSend(d.Tests, "properties", e.Name) {
+	if e == nil || strings.HasPrefix(e.ID, e.Name+".") || testsSend(d.Tests, "properties", e.Name) || l.readsModel(path) {
 		return
 	}
 	remedy := fmt.Sprintf("load the table as a model and read it through its id, as in %s.%s (%s), or send the value with the event",
 		cmp.Or(e.ID, e.Name+"_id"), rest, modelsGuide)
+	if declared := l.byKey[ModelKey(e.Name)]; declared != nil && len(declared.Model.IDs) > 0 {
+		remedy = fmt.Sprintf("to read that column of model %s, write %s.%s", e.Name, declared.Model.IDs[0], rest)
+	}
 	if d.Scope == e.Name {
 		remedy = fmt.Sprintf("write a condition of its own, {trait: %s, ...}", rest)
 	}
 	l.report(at, fmt.Sprintf("%s reads a property of the event that is called %s, not the entity %[2]s", path, e.Name),
 		remedy+"; if there is such a property, send it in a test")
+}
+
+// readsModel reports whether a path is a model's id, or continues past one.
+func (l *linter) readsModel(path string) bool {
+	for _, d := range l.byKey { // any order gives the same result
+		if d.Model != nil && d.Model.Covers(path) {
+			return true
+		}
+	}
+	return false
 }
 
 // entityOfPath returns the entity whose name begins a path of several names, or nil, and the rest of the path.

@@ -37,6 +37,7 @@ type Live struct {
 
 	complete  []bool
 	revisions map[uint64]dryrun.Message // the changes found in the logs; every partition has each
+	loads     map[uint64]bool           // likewise the loads of models, which are not among them
 	ownerless map[recordKey]bool        // owned entities that are older than the log, and have a transition
 	copies    *copyLog
 	reading   *rules.Sightings
@@ -51,11 +52,20 @@ func NewLive(r *recorded.Installation, h *recorded.History, audiences []membersh
 	return &Live{
 		installation: r, history: h, audiences: audiences, from: from.UnixMilli(), until: until.UnixMilli(),
 		revisions: make(map[uint64]dryrun.Message), ownerless: make(map[recordKey]bool), copies: newCopyLog(),
+		loads: make(map[uint64]bool),
 	}
 }
 
 // RuleChanges returns how many changes of the rules [Live.Run] found in the logs.
 func (l *Live) RuleChanges() int { return len(l.revisions) }
+
+// Loads returns how many loads of models [Live.Run] found in the logs, apart from those that brought a new column.
+func (l *Live) Loads() int { return len(l.loads) }
+
+// Unloaded returns the rows that an audience needs, and that no load has brought. Call it after [Live.Run].
+func (l *Live) Unloaded(key membership.AudienceKey) []recorded.Unloaded {
+	return recorded.UnloadedOf(l.set, key)
+}
 
 // Run returns the simulated transitions, ordered by position and key. If the drafts copy events to entities that the
 // logs lack, it reads the logs twice.
@@ -130,7 +140,7 @@ func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)
 			missing = deliver(run, missing, m.At)
 			l.First = min(cmp.Or(l.First, horizon.At), horizon.At)
 			if m.Revision > 0 {
-				l.revisions[m.Revision] = m.Message
+				return l.noteChange(ctx, run, m)
 			}
 			return nil
 		},
@@ -143,6 +153,20 @@ func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)
 	l.complete[p] = horizon.Seq == 1
 	l.Users += run.Users()
 	return run.Advance(l.until)
+}
+
+// noteChange records the revision that a run is about to activate.
+func (l *Live) noteChange(ctx context.Context, run *dryrun.Run, m *replay.Message) error {
+	next, err := l.history.At(ctx, m.Revision)
+	if err != nil {
+		return err
+	}
+	if next.IsLoadAfter(run.Rules()) {
+		l.loads[m.Revision] = true
+	} else {
+		l.revisions[m.Revision] = m.Message
+	}
+	return nil
 }
 
 func (l *Live) count(m *replay.Message, rejected error) error {

@@ -27,29 +27,47 @@ const (
 
 // CheckRecent reports values of recent events that cannot be compared or are misread, and conditions that no event or
 // stored trait satisfies. It states such an absence only if it has read the whole log in its time. It returns how many
-// events it read.
+// events it read. It downloads no rows, so it checks only the id of a path that reads a model.
 func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
-	c, err := newLogCheck(ctx, conn, definitions, (*rules.RuleSet).Sightings)
+	c, err := newLogCheck(ctx, conn, definitions)
 	if err != nil {
 		return nil, 0, err
 	}
+	c.sightings = c.set.Sightings(definitions)
 	found, err = c.run(ctx, now)
 	return found, c.events, err
 }
 
-// RecentMisreadings is [CheckRecent] for [rules.Sightings.Misreadings] alone.
+// RecentMisreadings is [CheckRecent] for [rules.Sightings.Misreadings] alone. It also reads the models' newest rows,
+// which a node already has.
 func RecentMisreadings(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {
-	c, err := newLogCheck(ctx, conn, definitions, (*rules.RuleSet).SecondReading)
+	c, err := newLogCheck(ctx, conn, definitions)
 	if err != nil {
 		return nil, err
 	}
+	if err := c.bindRows(ctx); err != nil {
+		return nil, err
+	}
+	c.sightings = c.set.SecondReading(definitions)
 	return c.run(ctx, now)
 }
 
-// linterOf returns a linter of some definitions.
-type linterOf func(*rules.RuleSet, []*audience.Definition) *rules.Sightings
+// bindRows gives the rule set the rows of all models, because it lacks the audiences that read them.
+func (c *logCheck) bindRows(ctx context.Context) error {
+	if len(c.set.Models()) == 0 {
+		return nil
+	}
+	stored := c.log.Conn().Definitions()
+	newest, err := stored.Manifest(ctx)
+	if err != nil {
+		return err
+	}
+	c.set, err = stored.Bind(ctx, &newest, c.set.WithRows(nil))
+	return err
+}
 
-func newLogCheck(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, linter linterOf) (*logCheck, error) {
+// newLogCheck returns a check that still needs its linter.
+func newLogCheck(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition) (*logCheck, error) {
 	r, err := recorded.Of(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -58,14 +76,13 @@ func newLogCheck(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 	if err != nil {
 		return nil, err
 	}
-	sightings := linter(set, definitions)
-	sightings.LinkCalls(r.Settings.LinkCalls)
-	return &logCheck{log: r, set: set, sightings: sightings}, nil
+	return &logCheck{log: r, set: set}, nil
 }
 
 // run reads the recent messages and the stored traits. If those are few, or leave a condition unsatisfied, it reads
 // older messages too.
 func (c *logCheck) run(ctx context.Context, now time.Time) (audience.Diagnostics, error) {
+	c.sightings.LinkCalls(c.log.Settings.LinkCalls)
 	windowStart := now.Add(-recentWindow).UnixMilli()
 	complete, err := c.read(ctx, windowStart, math.MaxInt64)
 	if err != nil {

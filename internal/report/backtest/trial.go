@@ -123,6 +123,9 @@ func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from
 		for _, u := range re.Unknown(d.Audience, from) {
 			t.incomplete = append(t.incomplete, audience.Diagnostic{Place: d.Place, Note: true, Message: Incomplete(d.Audience, u)})
 		}
+		for _, u := range recorded.UnloadedOf(t.set, d.Audience) {
+			t.incomplete = append(t.incomplete, audience.Diagnostic{Place: d.Place, Note: true, Message: LacksRows(u)})
+		}
 	}
 	if err := r.CheckStored(ctx, t.sightings, math.MaxInt); err != nil {
 		return err
@@ -140,6 +143,9 @@ func Incomplete(key membership.AudienceKey, u recorded.Unknown) string {
 	}
 	return fmt.Sprintf("%s is incomplete: %s is unknown for %s, because %s", key, u.Condition, users, u.Reason)
 }
+
+// LacksRows says that an audience was evaluated without rows that it needs.
+func LacksRows(u recorded.Unloaded) string { return fmt.Sprintf("%s is incomplete: %s", u.Audience, u) }
 
 func (t *Trial) sight(m dryrun.Message, now int64) error {
 	if m.Kind == rules.EventInput {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -40,16 +39,23 @@ const catalogRules = `
       expect: [{at: 3m, entered: true}, {at: 5m, exited: true}]
 `
 
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func compileCatalog(t *testing.T, source string) ([]*audience.Definition, *rules.RuleSet) {
 	t.Helper()
 	defs, err := rules.Parse("catalog.yaml", []byte(source))
-	testutil.Must(t, err)
+	noError(t, err)
 	var versioned []audience.Versioned
 	for _, d := range defs {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 	}
 	set, err := rules.Compile(1, versioned)
-	testutil.Must(t, err)
+	noError(t, err)
 	return defs, set
 }
 
@@ -65,11 +71,11 @@ func TestMessagesOfATestRepeatItsLoadsAsNews(t *testing.T) {
 	t.Parallel()
 	defs, set := compileCatalog(t, catalogRules)
 	out, err := dryrun.Check(set, "in-stock", &defs[2].Tests[0], session.Config{})
-	testutil.Must(t, err)
+	noError(t, err)
 	var causes []membership.Cause
 	run := dryrun.New(set.WithRows(nil), session.Config{}, func(p *membership.Published) { causes = append(causes, p.Cause) })
 	for _, m := range out.Messages {
-		testutil.Must(t, run.Apply(m))
+		noError(t, run.Apply(m))
 	}
 	if len(causes) != 2 || causes[0] != membership.CauseTraits || causes[1] != membership.CauseTraits {
 		t.Errorf("got the causes %v, want traits twice", causes)
@@ -94,7 +100,7 @@ func TestRunWithoutRowsFails(t *testing.T) {
 		t.Errorf("an event: got %v, want ErrNoRows", err)
 	}
 	run := dryrun.New(set.WithRows(nil), session.Config{}, ignore)
-	testutil.Must(t, run.Apply(view))
+	noError(t, run.Apply(view))
 	if err := run.Replace(dryrun.Change{At: 2, Seq: 2, Rules: set.AsLoad(2, false, nil)}, nil); !errors.Is(err, dryrun.ErrNoRows) {
 		t.Errorf("a change: got %v, want ErrNoRows", err)
 	}

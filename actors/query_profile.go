@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"slices"
 
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -40,20 +43,42 @@ type updater struct {
 	seed    maphash.Seed
 
 	values, encoded []byte // scratch
+
+	// The revision for which showsRows was last called, and its result.
+	checked uint64
+	shows   bool
 }
 
-// publishUpdate publishes the public attributes if the step just applied has changed them. A
-// definition change publishes nothing: it reaches every user at once, and gateways poll.
+// showsRows reports whether a public attribute reads a model's current rows.
+func (u *updater) showsRows(set *rules.RuleSet) bool {
+	if u.checked != set.Revision() {
+		isCurrent := func(read model.Read) bool { return read.Current != nil }
+		u.checked = set.Revision()
+		u.shows = slices.ContainsFunc(set.Attributes(), func(d audience.Versioned) bool {
+			return d.Public() && slices.ContainsFunc(set.ModelReads(d.Audience), isCurrent)
+		})
+	}
+	return u.shows
+}
+
+// publishUpdate publishes the public attributes if the step just applied has changed them. An edit publishes
+// nothing: it reaches every user at once, and gateways poll. A load does publish, because it changes the values of few
+// users. It steps all who have an actor, and the pages of the others follow at their next poll.
 func (a *userActor) publishUpdate(in *rules.Input) {
 	u := &a.shared.updater
-	if in.Kind == rules.RulesInput {
+	loaded := in.Kind == rules.RulesInput && in.Rules.IsLoad() && u.showsRows(in.Rules)
+	if in.Kind == rules.RulesInput && !loaded {
 		a.updated = lastUpdate{}
 		return
 	}
-	if u.publish == nil || !a.shared.evaluator.PublicTouched() {
+	touched := loaded || a.shared.evaluator.PublicTouched()
+	if u.publish == nil || !touched {
 		return
 	}
 	values, attributes := a.shared.evaluator.AppendPublic(u.values[:0])
+	if loaded && a.updated == (lastUpdate{}) && string(values) == "{}" { // such as an entity, which has no page
+		return
+	}
 	attributes.Position, attributes.Identified = a.state.Position(), a.state.Identified()
 	encoded, compared := attributes.AppendUpdate(u.encoded[:0], values)
 	u.values, u.encoded = values, encoded

@@ -16,3 +16,21 @@ func (f *Feed) BlockSearches() {
 		f.searching <- struct{}{}
 	}
 }
+
+// PollAll brings forward the periodic poll of every stream.
+func (f *Feed) PollAll() {
+	for _, s := range f.hub.all() {
+		f.hub.queuePoll(s)
+	}
+}
+
+// StopPolls keeps the streams from their next periodic poll, so that only a published update can reach them.
+func (f *Feed) StopPolls() {
+	f.hub.mu.Lock()
+	defer f.hub.mu.Unlock()
+	for _, listening := range f.hub.streams {
+		for s := range listening {
+			s.polling.timer.Stop()
+		}
+	}
+}

@@ -128,6 +128,10 @@ func TestDemoKeepsBetweenOneAndSixNodesThatEndWithIt(t *testing.T) {
 	if status := askShop(t, http.MethodPost, shop+"/cluster/nodes", "cross-site", nil); status != http.StatusForbidden {
 		t.Errorf("from another site: got %d, want 403", status)
 	}
+	if status := askShop(t, http.MethodPost, shop+"/stock/boom/sell-out", "cross-site", nil); status != http.StatusForbidden {
+		t.Errorf("sell out from another site: got %d, want 403", status)
+	}
+	refuses("/stock/nothing/sell-out", "no product")
 	refuses("/cluster/visitors/ann/stop/node-9", "no node was stopped")
 	for nodes := 3; nodes > 1; nodes-- {
 		_, holder := awaitDemoNodes(t, shop, nodes)

@@ -2,8 +2,13 @@ attribute: recent_products
 value: {last: product_id, of: Product Viewed, keep: 3, within: 1h}
 public: true
 ---
-attribute: favorite_category
-value: {event: Product Viewed, per: category, keep: 1, within: 1h}
+# The view reads the column "similar" of its product. The value lists the rows of those ids as they are now.
+attribute: recommended
+value:
+  model: product
+  id: {last: product_id.similar, of: Product Viewed, within: 1h}
+  where: {in_stock: true}
+  columns: [id, name, price]
 public: true
 ---
 # The shop page reads its cart and its count from the visitor's actor, so they show what a failover keeps.

@@ -23,8 +23,8 @@ func TestDocumentsHaveNoWarnings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(documents.Resources) != 4 {
-		t.Errorf("%d resources, want two destinations, a channel and a sync", len(documents.Resources))
+	if len(documents.Resources) != 5 {
+		t.Errorf("%d resources, want two destinations, a channel and two syncs", len(documents.Resources))
 	}
 	for _, finding := range rules.Judge(documents.Definitions, 8000) {
 		if !finding.Note {

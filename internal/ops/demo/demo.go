@@ -75,7 +75,7 @@ func (d *Demo) start(ctx context.Context, cfg Config) error {
 	}
 	d.closers = append(d.closers, func() error { return os.RemoveAll(dir) })
 	exports := filepath.Join(dir, "exports")
-	if err := exportCustomers(exports); err != nil {
+	if err := exportTables(exports); err != nil {
 		return err
 	}
 	if err := d.startServer(filepath.Join(dir, "data"), cfg.Log); err != nil {
@@ -163,9 +163,12 @@ func (d *Demo) connect(ctx context.Context) error {
 	return nil
 }
 
-// exportCustomers writes the file that shop.yaml syncs into a new directory.
-func exportCustomers(dir string) error {
+// exportTables writes the files that shop.yaml syncs into a new directory.
+func exportTables(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	if err := exportProducts(dir, nil); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, "customers.csv"), customersCSV(), 0o600)

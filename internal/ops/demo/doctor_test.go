@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/report/doctor"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 )
@@ -20,7 +22,13 @@ func TestShopHasNoFindings(t *testing.T) {
 	t.Parallel()
 	documents, err := parseDocuments("http://127.0.0.1:1")
 	testutil.Must(t, err)
-	n := testnode.Start(t, node.Config{Kinds: nodeconfig.Kinds(), Documents: documents})
+	exports, sources := filepath.Join(t.TempDir(), "exports"), new(traitsync.Catalog)
+	testutil.Must(t, exportTables(exports))
+	testutil.Must(t, sources.AddDirectory("shop="+exports))
+	n := testnode.Start(t, node.Config{Kinds: nodeconfig.Kinds(), Documents: documents, SyncEngine: sources})
+	backOffice := &stockRoom{exports: exports, syncs: n.Syncs(), soldOut: make(map[string]bool)}
+	_, err = backOffice.change(t.Context(), "boom", false)
+	testutil.Must(t, err)
 	client, err := usher.FromConn(n.Conn().NATS())
 	testutil.Must(t, err)
 	defer client.Close()
@@ -33,7 +41,7 @@ func TestShopHasNoFindings(t *testing.T) {
 			t.Errorf("got %+v, want a check that has read events and is fine", f)
 		}
 	}
-	if len(findings) != 2 {
-		t.Errorf("got %+v, want one finding about the definitions and one about the events", findings)
+	if len(findings) != 3 {
+		t.Errorf("got %+v, want one finding each about the definitions, the events and the models", findings)
 	}
 }

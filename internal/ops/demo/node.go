@@ -29,7 +29,7 @@ type nodeSpec struct {
 	Install bool
 
 	NATSURL, InboxURL, GatewayURL string
-	Exports                       string // the directory of the customer list
+	Exports                       string // the directory of the customer list and the product table
 	SecretsKey                    string
 	// All consoles are served at one address, so a page must be able to continue on any of them.
 	ConsolePort, CSRF string

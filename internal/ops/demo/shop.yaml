@@ -20,3 +20,16 @@ path: customers.csv
 key: id
 columns: [name, email, newsletter]
 every: 30s
+---
+# The product table. Every node holds it in memory, and an event's product_id finds its row.
+model: product
+id: product_id
+---
+sync: products
+description: The shop's product table, a CSV file. The shop page sells products out and restocks them.
+model: product
+directory: shop
+path: products.csv
+key: id
+types: {price: number, in_stock: boolean, similar: json}
+every: 30s

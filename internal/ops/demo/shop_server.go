@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/server/ingress"
 	"github.com/usher-audiences/usher/internal/server/listener"
 	"github.com/usher-audiences/usher/internal/server/web"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
 // shopServer serves the shop page, with the gateway and the browser stream that any site uses.
@@ -38,6 +39,8 @@ func (s *shopServer) serve(d *Demo, mail *inbox) error {
 	mux.Handle("POST /inbox/{key}/subscribe", respondWith(func(r *http.Request) (any, error) {
 		return struct{}{}, d.client.Publish(r.Context(), subscription(r.PathValue("key")))
 	}))
+	backOffice := &stockRoom{exports: d.cluster.spec.Exports, syncs: syncs.NewService(conn, syncs.Config{}), soldOut: make(map[string]bool)}
+	backOffice.mount(mux)
 	clusterRoutes{cluster: d.cluster, nats: conn.NATS()}.mount(mux)
 	mux.Handle("/console", http.RedirectHandler(d.ConsoleURL, http.StatusFound)) // the browser keeps the fragment
 	s.listener.Limit(partitions, listener.GatewayShare)

@@ -27,9 +27,10 @@ func lastNames() []string {
 		"jansen", "klein", "lopez", "moreau", "novak", "okafor", "patel", "rossi", "silva", "tanaka", "weber"}
 }
 
+func title(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
+
 // customersCSV returns the shop's customer list, with the keys of [newPeople].
 func customersCSV() []byte {
-	title := func(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
 	rows := []byte("id,name,email,newsletter\n")
 	for _, first := range firstNames() {
 		for _, last := range lastNames() {
@@ -124,9 +125,11 @@ func (v *script) track(name string) {
 	v.add(act{event: usher.Event{Type: usher.Track, Event: name, Properties: map[string]any{"currency": "EUR"}}})
 }
 
+func categories() []string { return []string{"laptops", "phones", "headphones", "books", "keyboards"} }
+
 func (v *script) category() string {
-	categories := []string{"laptops", "phones", "headphones", "books", "keyboards"}
-	return categories[v.shop.random.IntN(len(categories))]
+	all := categories()
+	return all[v.shop.random.IntN(len(all))]
 }
 
 // browse looks around for a while.

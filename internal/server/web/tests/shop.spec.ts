@@ -68,20 +68,25 @@ test('the page reacts to clicks alone, and to silence', async ({ page }) => {
   expect(wrong).toEqual([])
 })
 
-test('recommendations follow the most viewed category, also after a reload', async ({ page }) => {
+test('recommendations follow the last product and the stock, also after a reload', async ({ page }) => {
   const wrong = await enter(page)
   const recommended = page.getByRole('region', { name: 'Recommended for you' }).getByRole('button')
   await expect(recommended).toHaveCount(0)
   await shop(page, /Fjord 14/)
-  await expect(recommended).toHaveText([/Dune 13/, /Heath 16/])
-  for (const name of [/Hush 2/, /Murmur/]) {
-    await shop(page, 'Headphones')
-    await shop(page, name)
-  }
-  await expect(recommended).toHaveText([/Hush 2/, /Boom/])
+  await expect(recommended).toHaveText([/Dune 13\s*€1,199.99/, /Heath 16/, /Hush 2/])
+  await shop(page, 'Headphones')
+  await shop(page, /Murmur/)
+  await expect(recommended).toHaveText([/Hush 2/, /Boom/, /Reading the tides/])
+
+  // The page's next poll is over 20 s away, so only a pushed update is in time.
+  await shop(page, 'Sell out Boom')
+  await expect(page.getByRole('button', { name: 'Restock Boom' })).toBeEnabled()
+  await expect(recommended).toHaveText([/Hush 2/, /Reading the tides/], { timeout: 10_000 })
+  await page.screenshot({ path: test.info().outputPath('recommendations.png'), fullPage: true })
+  await shop(page, 'Restock Boom')
+  await expect(recommended).toHaveText([/Hush 2/, /Boom/, /Reading the tides/])
   await page.reload()
-  await expect(recommended).toHaveText([/Hush 2/, /Murmur/, /Boom/])
-  await page.screenshot({ path: test.info().outputPath('recommendations.png') })
+  await expect(recommended).toHaveText([/Hush 2/, /Boom/, /Reading the tides/])
   expect(wrong).toEqual([])
 })
 
@@ -91,7 +96,7 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
     for (const width of [1440, 390]) {
       await page.setViewportSize({ width, height: 900 })
-      for (const name of ['Laptops', 'Pricing']) {
+      for (const name of ['Laptops', /Fjord 14/, 'Pricing']) {
         await shop(page, name)
         await page.evaluate(axe.source)
         const found = await page.evaluate(() => (window as unknown as { axe: typeof axe }).axe.run())

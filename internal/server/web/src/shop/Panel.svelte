@@ -17,7 +17,7 @@
   <section>
     <h2>Try it</h2>
     <ol>
-      <li class:done={you.favorite} data-try="browse">Open a product to see recommendations</li>
+      <li class:done={you.looked.length > 0} data-try="browse">Open a product to see recommendations</li>
       <li class:done={you.done.pricing} data-try="pricing">View Pricing three times<span>{you.done.pricing ? 3 : Math.min(you.pricing ?? 0, 3)} of 3</span></li>
       <li class:done={you.done.failover} data-try="failover">Stop the node that holds your actor</li>
       <li class:done={you.done.checkout} data-try="checkout">Start checkout, then wait ten seconds<span>{you.done.checkout ? '10 s' : silent ? silent + ' s' : ''}</span></li>

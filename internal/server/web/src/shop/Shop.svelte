@@ -1,11 +1,14 @@
 <script lang="ts">
+  import BackOffice from './BackOffice.svelte'
   import { euros, plans, products, type Product } from './goods'
   import Gift from './Gift.svelte'
   import Panel from './Panel.svelte'
   import Picture from './Picture.svelte'
+  import { Stock } from './stock.svelte'
   import { Visitor } from './visitor.svelte'
 
   const you = new Visitor()
+  const stock = new Stock()
   you.go('home', 'Home')
   let asked = $state('')
 
@@ -27,16 +30,16 @@
 {#snippet card(product: Product)}
   <button class="product" onclick={() => you.look(product)}>
     <Picture {product} />
-    <span><b>{product.name}</b>{euros(product.price)}</span>
+    <span><b>{product.name}</b>{stock.isSoldOut(product) ? 'Sold out' : euros(product.price)}</span>
   </button>
 {/snippet}
 
 {#snippet recommendations(shown: Product[])}
-  {@const picks = products.filter((p) => p.category === you.favorite?.key && !shown.some((s) => s.id === p.id))}
-  {#if you.favorite && picks.length > 0}
+  {@const picks = you.recommended.filter((p) => !shown.some((s) => s.id === p.id))}
+  {#if picks.length > 0}
     <section aria-labelledby="recommended">
       <h2 id="recommended" class="more">Recommended for you</h2>
-      <p class="lead">You viewed {you.favorite.key} most. Usher updates the attribute <code>favorite_category</code> with each click.</p>
+      <p class="lead">In stock, and similar to your last product. The attribute <code>recommended</code> reads them from the model <code>product</code>.</p>
       <div class="goods">{#each picks as product (product.id)}{@render card(product)}{/each}</div>
     </section>
   {/if}
@@ -77,13 +80,14 @@
           <h1>{product.name}</h1>
           <p class="price">{euros(product.price)}</p>
           <p class="lead">Next-day delivery and 60-day returns.</p>
-          <button class="dark wide" onclick={() => you.put(product)}>Add to cart</button>
+          <button class="dark wide" disabled={stock.isSoldOut(product)} onclick={() => you.put(product)}>{stock.isSoldOut(product) ? 'Sold out' : 'Add to cart'}</button>
           {#if you.cart.length > 0}
             <button class="wide" onclick={() => you.checkout()}>Go to checkout</button>
           {/if}
         </div>
       </div>
       {@render recommendations([product])}
+      <BackOffice {stock} offered={you.recommended} />
     {:else if you.page === 'pricing'}
       <h1>Choose your plan</h1>
       <p class="lead">All plans include the full catalog. Paid plans add faster delivery and longer support.</p>

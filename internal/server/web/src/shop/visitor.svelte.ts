@@ -34,7 +34,7 @@ export class Visitor {
   cart = $state<Product[]>([]) // the attribute cart, and clicks that it does not show yet
   stored = $state(0) // the items of the attribute alone
   looked = $state<Product[]>([]) // the attribute recent_products
-  favorite = $state<{ key: string; value: number }>() // the attribute favorite_category
+  recommended = $state<Product[]>([]) // the attribute recommended
   members = $state<Record<string, Told>>({})
   happened = $state<Happening[]>([])
   now = $state(Date.now())
@@ -53,7 +53,9 @@ export class Visitor {
     window.usher.on<string[]>('changed', 'recent_products', (ids = []) => {
       this.looked = ids.flatMap((id) => products.filter((p) => p.id === id))
     })
-    window.usher.on<{ key: string; value: number }[]>('changed', 'favorite_category', (top) => (this.favorite = top?.[0]))
+    window.usher.on<Pick<Product, 'id' | 'name' | 'price'>[]>('changed', 'recommended', (rows = []) => {
+      this.recommended = rows.flatMap((row) => products.filter((p) => p.id === row.id).map((p) => ({ ...p, ...row })))
+    })
     window.usher.on<{ id: string }[]>('changed', 'cart', (added = []) => {
       this.cart = added.flatMap(({ id }) => products.filter((p) => p.id === id)).reverse()
       this.stored = added.length

@@ -28,6 +28,7 @@ const (
 	KindAudience  = audience.KindAudience
 	KindAttribute = audience.KindAttribute
 	KindEntity    = audience.KindEntity
+	KindModel     = audience.KindModel
 )
 
 // Ref names a definition or a resource.
@@ -40,7 +41,7 @@ type Request struct {
 	// Prune also deletes the definitions that Documents lack, and likewise the resources
 	// of each kind of which Documents have at least one. It leaves uploaded lists.
 	Prune bool
-	// KeepCampaigns makes Prune spare the [Launched] campaigns, with the definitions and channels that they need.
+	// KeepCampaigns makes Prune spare the [Launched] campaigns, with the definitions, channels and models' syncs that they need.
 	KeepCampaigns bool
 	// Upload marks the upload of a list. No other request changes a list's condition.
 	Upload bool

@@ -129,7 +129,7 @@ func (d *Documents) HasAudience() bool {
 	return slices.ContainsFunc(d.Definitions, (*audience.Definition).IsAudience)
 }
 
-// References returns the audiences, attributes and entities that the documents name, but do not define.
+// References returns the audiences, attributes, entities and models that the documents name, but do not define.
 // It leaves out the variables of formulas.
 func (d *Documents) References() (keys []membership.AudienceKey) {
 	defined := byKey(d.Definitions)
@@ -146,6 +146,8 @@ func (d *Documents) References() (keys []membership.AudienceKey) {
 				keys = append(keys, c.Audience)
 			case *audience.AttributeRef:
 				keys = append(keys, audience.AttributeKey(c.Path))
+			case *audience.ModelRows:
+				keys = append(keys, audience.ModelKey(c.Model))
 			}
 		})
 	}

@@ -71,6 +71,10 @@ type Spec struct {
 	Refutes []audience.Premise
 	// Supplies is nil unless the resource sets traits.
 	Supplies *Supply
+	// Loads is nil unless the resource loads a model. Needs then has that model.
+	Loads *ModelLoad
+	// Excludes is the audience to which a channel never sends, if any.
+	Excludes membership.AudienceKey
 	// Fit, if set, compares the document with the definitions that it reads, as far as they are given.
 	Fit func(Definitions) Fit
 	// Channel, if set, names the channel that the resource sends through. Suits checks the resource against that

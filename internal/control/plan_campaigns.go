@@ -17,7 +17,8 @@ type Launched struct {
 	Campaigns []Resource
 	// Spared are the stored definitions that they need and that the files lack, with [Request.KeepCampaigns].
 	Spared   []*audience.Definition
-	revision uint64 // from which those were read
+	revision uint64                   // from which those were read
+	models   []membership.AudienceKey // those of Spared that are models
 }
 
 // findLaunched returns the launched campaigns that a request would delete, or spares.
@@ -52,8 +53,27 @@ func (s *Service) findLaunched(ctx context.Context, r *Request) (Launched, error
 	given := byKey(r.Documents.Definitions)
 	omitted = slices.DeleteFunc(slices.Clone(omitted), func(d *audience.Definition) bool { return given[d.Audience] != nil })
 	needs = withInfluences(slices.Concat(omitted, r.Documents.Definitions), needs...)
+	if err == nil && byKey(omitted).hasModel() {
+		found.models, err = s.omittedModels(ctx, manifest.Revision, needs, given)
+		needs = append(needs, found.models...)
+	}
 	found.Spared = slices.DeleteFunc(omitted, func(d *audience.Definition) bool { return !slices.Contains(needs, d.Audience) })
 	return found, err
+}
+
+// omittedModels returns the models that some stored definitions read, and that the files lack. A path past an id does
+// not name its model, so only the compiled rules show them.
+func (s *Service) omittedModels(ctx context.Context, revision uint64, readers []membership.AudienceKey, given Definitions) (keys []membership.AudienceKey, err error) {
+	_, set, err := s.conn.Definitions().RuleSet(ctx, revision)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range modelsRead(set, readers...) {
+		if key := audience.ModelKey(name); given[key] == nil {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
 }
 
 // DeletedCampaigns returns the names of the launched campaigns that a plan deletes.
@@ -67,9 +87,10 @@ func (p *Plan) DeletedCampaigns() (names []string) {
 	return names
 }
 
-// include reports whether a resource is one of the campaigns, or the channel of one.
+// include reports whether a resource is one of the campaigns, the channel of one, or the sync of a spared model.
 func (l *Launched) include(r *Resource) bool {
-	return slices.ContainsFunc(l.Campaigns, func(c Resource) bool {
+	loadsSpared := slices.ContainsFunc(l.models, func(key membership.AudienceKey) bool { return slices.Contains(r.Needs, key) })
+	return loadsSpared || slices.ContainsFunc(l.Campaigns, func(c Resource) bool {
 		return r.Kind == c.Kind && r.Name == c.Name || r.Kind == KindChannel && r.Name == c.Channel
 	})
 }

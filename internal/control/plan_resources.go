@@ -67,7 +67,15 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 	if err := s.checkChannels(ctx, documents, plan); err != nil {
 		return err
 	}
-	if len(plan.channels)+len(plan.writes) == 0 && !slices.ContainsFunc(known, func(key string) bool { return RefOf(membership.AudienceKey(key)).Kind == KindEntity }) {
+	declares := func(kind string) bool {
+		return slices.ContainsFunc(known, func(key string) bool { return RefOf(membership.AudienceKey(key)).Kind == kind })
+	}
+	if declares(KindModel) {
+		if err := s.checkModels(ctx, plan); err != nil {
+			return err
+		}
+	}
+	if len(plan.channels)+len(plan.writes) == 0 && !declares(KindEntity) {
 		return nil // only scopes and channels make a resource unfit
 	}
 	docs, definitions, err := s.readers(ctx, documents, plan)
@@ -91,7 +99,7 @@ func (d *Documents) checkFit(docs []*Document, definitions Definitions) error {
 	return nil
 }
 
-// CheckComplete refuses documents that refer to a definition which is not among them.
+// CheckComplete refuses documents that refer to a definition which is not among them, or that do not fit together.
 func (d *Documents) CheckComplete() error {
 	if err := audience.CheckSet(d.Definitions); err != nil {
 		return d.Locate(err)
@@ -100,7 +108,10 @@ func (d *Documents) CheckComplete() error {
 	for i, def := range d.Definitions {
 		known[i] = string(def.Audience)
 	}
-	return cmp.Or(d.checkAudiences(known), d.checkSecondSyncs(nil), d.checkFit(d.Resources, byKey(d.Definitions)))
+	if err := cmp.Or(d.checkAudiences(known), d.checkSecondSyncs(nil), d.checkFit(d.Resources, byKey(d.Definitions))); err != nil {
+		return err
+	}
+	return d.checkModels()
 }
 
 // checkAudiences refuses resources that name a definition which is not known.

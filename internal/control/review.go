@@ -77,6 +77,11 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	}
 	review.Warnings = slices.Concat(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions), scopeWarnings(d.Definitions, review.Definitions))
 	review.Warnings = append(review.Warnings, entityPathWarnings(d.Definitions, review.Definitions)...)
+	ofModels, err := s.modelWarnings(ctx, plan, definitions)
+	if err != nil {
+		s.log.Warn("the use of models was not reviewed", "err", err)
+	}
+	review.Warnings = append(review.Warnings, ofModels...)
 	said := map[string]bool{}
 	for _, w := range d.fitWarnings() {
 		said[w.Message] = true

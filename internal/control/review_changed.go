@@ -69,11 +69,10 @@ func (s *Service) TwoSourceWarnings(ctx context.Context, plan *Plan) (found audi
 	if !slices.ContainsFunc(definitions, func(d *audience.Definition) bool { return changesOfUsers(d) != nil }) {
 		return nil, nil
 	}
-	resources, err := s.unplanned(ctx, plan, func(*Resource) (audience.Place, bool) { return audience.Place{}, true })
+	resources, err := s.documentsAfter(ctx, plan)
 	if err != nil {
 		return nil, err
 	}
-	resources = append(resources, plan.Documents.Resources...)
 	sources := plan.Documents.triggeringChanges(resources, byKey(definitions))
 	if len(sources) == 0 {
 		return nil, nil

@@ -151,7 +151,8 @@ func overlooksExpired(k *rules.Keeper, before []rules.Keeper, previous, next *ru
 // keptNotes describes the keepers that matter. Without enough recent visitors, those are the broad ones.
 func (s *Service) keptNotes(ctx context.Context, set *rules.RuleSet, keepers []rules.Keeper) (notes audience.Diagnostics) {
 	var sample keptSample
-	if slices.ContainsFunc(keepers, func(k rules.Keeper) bool { return k.Who != "" }) {
+	// A sample under rules that read a model would make every apply download the rows.
+	if !set.NeedsRows() && slices.ContainsFunc(keepers, func(k rules.Keeper) bool { return k.Who != "" }) {
 		var err error
 		if sample, err = s.sampleKept(ctx, set, keepers); err != nil {
 			s.log.Warn("recent visitors were not sampled", "err", err)

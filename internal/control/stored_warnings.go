@@ -31,7 +31,12 @@ func (s *Service) StoredWarnings(ctx context.Context, definitions []*audience.De
 			d.Resources = append(d.Resources, &Document{Kind: r.Kind, Name: r.Name, Place: place, Spec: spec})
 		}
 	}
-	found, all := d.Warnings(idle), byKey(written)
+	all := byKey(written)
+	found, err := s.storedColumnWarnings(ctx, all)
+	if err != nil {
+		return nil, err
+	}
+	found = append(found, d.Warnings(idle)...)
 	for _, doc := range d.Resources {
 		if doc.Spec.Fit == nil {
 			continue

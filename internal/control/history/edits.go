@@ -195,7 +195,7 @@ func (all definitions) compile(d *audience.Definition) *rules.RuleSet {
 		}
 	}
 	for key, other := range all { // only formulas say which attributes they read; the order does not matter
-		if other.Entity != nil || other.Attribute() != "" {
+		if other.Entity != nil || other.Model != nil || other.Attribute() != "" {
 			need(key)
 		}
 	}

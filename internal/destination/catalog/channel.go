@@ -63,6 +63,7 @@ func ChannelResource() control.Kind {
 		}
 		if key := cfg.Policy.Exclude; key != "" {
 			spec.Needs = append(spec.Needs, key)
+			spec.Excludes = key
 			spec.Fit = func(all control.Definitions) (fit control.Fit) {
 				if d := all[key]; d != nil && !canExclude(d, all) {
 					fit.Errors = audience.Diagnostics{{Message: fmt.Sprintf("channel %s excludes %s, which must be an active audience of users, without a holdout", cfg.Name, key)}}

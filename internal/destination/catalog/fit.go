@@ -251,9 +251,12 @@ func (f *fitter) checkAddress(field string, read mapping.Read) {
 
 // readsEvents reports whether a value reads more than traits, directly or through attributes.
 func (f *fitter) readsEvents(v *audience.Value, seen map[usher.AudienceKey]bool) bool {
-	switch v.Of.(type) {
+	switch of := v.Of.(type) {
 	case *audience.Trait:
 		return false
+	case *audience.ModelRows: // the columns come from a sync, but a page may choose the row
+		declared := f.definitions[audience.ModelKey(of.Model)]
+		return declared != nil && !of.IgnoresPages(declared.Model)
 	case nil, *audience.AttributeRef:
 	default:
 		return true

@@ -70,3 +70,16 @@ func TestScheduleWhenTheClocksChange(t *testing.T) {
 		}
 	}
 }
+
+func TestLongestPauseSpansTheDaysWithoutARun(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	for every, want := range map[string]time.Duration{
+		"": 0, "90m": 90 * time.Minute, "400d": 400 * day, "0 3 * * 1-5": 3 * day, "* * * * 1-5": 2*day + time.Minute, "0 3 1 * *": 31 * day,
+	} {
+		schedule, err := ParseSchedule(every)
+		if got := schedule.LongestPause(); err != nil || got != want {
+			t.Errorf("every %q: got %v, %v, want %v", every, got, err, want)
+		}
+	}
+}

@@ -136,7 +136,7 @@ func resourceKind(needsKey bool) control.Kind {
 		canonical, err := json.Marshal(s, json.Deterministic(true))
 		if s.Model != "" { // it supplies no traits
 			needs := []membership.AudienceKey{audience.ModelKey(s.Model)}
-			return control.Spec{JSON: canonical, Needs: needs, CheckLevel: checkModelLevel}, err
+			return control.Spec{JSON: canonical, Needs: needs, Loads: s.modelLoad(), CheckLevel: checkModelLevel}, err
 		}
 		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits(), Supplies: s.supply()}
 		if s.Entity != "" {

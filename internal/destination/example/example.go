@@ -46,6 +46,8 @@ type Plan struct {
 	needed     map[string]*audience.Definition // those that the values read, relaxed
 	sources    []source
 	traits     []string // paths
+	ids        []string // the paths at which events name a row of a model
+	rows       []*audience.ModelRows
 }
 
 // NewPlan returns the plan for an audience's carried fields and the named attributes, given all definitions.
@@ -54,6 +56,9 @@ func NewPlan(carry []audience.Carried, attributes []string, all []*audience.Defi
 	for _, d := range all {
 		if name := d.Attribute(); name != "" {
 			p.defined[name] = d
+		}
+		if d.Model != nil {
+			p.ids = append(p.ids, d.Model.IDs...)
 		}
 	}
 	for _, field := range carry {
@@ -100,13 +105,17 @@ func (p *Plan) relax(v *audience.Value) *audience.Value {
 	case *audience.Count:
 		count := *of
 		count.Match, count.Since = unfiltered(&of.Match), nil
+		count.Per = p.besideIDPer(of.Per)
 		out.Of = &count
-		p.sources = append(p.sources, newSource(&of.Match, of.Per, nil))
+		p.sources = append(p.sources, newSource(&of.Match, count.Per, nil))
 	case *audience.Aggregate:
 		aggregate := *of
 		aggregate.Match, aggregate.Since = unfiltered(&of.Match), nil
+		aggregate.Property, aggregate.Per = p.besideID(of.Property), p.besideIDPer(of.Per)
 		out.Of = &aggregate
-		p.sources = append(p.sources, newSource(&of.Match, of.Per, of))
+		p.sources = append(p.sources, newSource(&of.Match, aggregate.Per, &aggregate))
+	case *audience.ModelRows:
+		out.Of = p.rowsTrait(of)
 	case *audience.Trait:
 		p.traits = append(p.traits, of.Path)
 	case *audience.AttributeRef:

@@ -14,6 +14,9 @@ import (
 )
 
 const definitions = `
+model: product
+id: [product_id, products.product_id]
+---
 entity: order
 id: order_id
 events: [Ordered]
@@ -73,6 +76,23 @@ func TestValuesHaveTheShapeOfTheirDefinition(t *testing.T) {
 		`{context: locale}`:                                                   `"Example field"`,
 		`{formula: "additions.map(a, {'at': a.price})"}`:                      `[{"at":49.5},{"at":18.25}]`,
 		undone: `[{"key":"TEST-1002","value":2},{"key":"TEST-1001","value":1}]`,
+	} {
+		if got := string(invent(t, "carry: {field: "+value+"}", nil).Data["field"]); got != want {
+			t.Errorf("%s: got %s, want %s", value, got, want)
+		}
+	}
+}
+
+func TestValuesOfModelsHaveTheirColumns(t *testing.T) {
+	t.Parallel()
+	const cart = `{model: product, id: {last: product_id, of: Added, keep: 20}, where: {in_stock: true}, columns: [name, price, in_stock]}`
+	for value, want := range map[string]string{
+		cart: `[{"in_stock":true,"name":"Canvas bag","price":49.5},{"in_stock":true,"name":"Wool socks","price":18.25}]`,
+		`{model: product, id: {trait: wish}, columns: [name]}`:          `[{"name":"Canvas bag"}]`,
+		`{formula: "rows.map(r, r.price)", with: {rows: ` + cart + `}}`: `[49.5,18.25]`,
+		`{last: product_id.name, of: Viewed, keep: 5}`:                  `["Canvas bag","Wool socks"]`,
+		`{sum: products.product_id.price, of: Ordered}`:                 `135.5`,
+		`{event: Viewed, per: product_id.brand}`:                        `[{"key":"Example brand","value":1},{"key":"Another brand","value":1}]`,
 	} {
 		if got := string(invent(t, "carry: {field: "+value+"}", nil).Data["field"]); got != want {
 			t.Errorf("%s: got %s, want %s", value, got, want)

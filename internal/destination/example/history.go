@@ -70,6 +70,9 @@ func (p *Plan) history(recorded []journal.Named, lastName bool, now int64) []obj
 	for _, trait := range p.traits {
 		person.complete(traits, path{names: strings.Split(trait, ".")})
 	}
+	for i, of := range p.rows {
+		traits[rowsTraitName(i)] = inventRows(of, now)
+	}
 	events := []object{{"type": "identify", "traits": traits}}
 	type kind struct{ call, name string }
 	var kinds []kind

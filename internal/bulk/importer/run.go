@@ -84,7 +84,11 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	b, err := NewBatch(h, conn.Now(), cfg.Options)
+	bound, err := bindRows(ctx, conn, h)
+	if err != nil {
+		return nil, err
+	}
+	b, err := NewBatch(bound, conn.Now(), cfg.Options)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +103,9 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	}
 	report := &Report{Warnings: []Warning{}}
 	if err := cfg.read(ctx, b, report); err != nil {
+		return nil, err
+	}
+	if err := b.checkColumns(); err != nil {
 		return nil, err
 	}
 	if !cfg.SkipLog {

@@ -16,7 +16,7 @@
 //
 //   - usher.admin.unsaved {partition}, for exports: hashes of the users whose snapshots are out of date.
 //   - usher.lookup.caught-up {key, anonymous}, for triggers: behind is absent if the user's stored transitions
-//     reflect the whole log, and otherwise user, partition or others.
+//     reflect the whole log, and otherwise user, partition or others. revision is the one that they reflect.
 //   - usher.lookup.recipient {key, entity, require, attributes}, for triggers: the recipient's userId and
 //     attributes, or skip, or behind.
 //   - usher.import.entity {name}, for syncs: responds once every partition knows the entity.

@@ -60,6 +60,7 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 		response.Behind = destination.BehindUser
 	default:
 		response.Behind, response.Gaps = "", s.node.intake.State()
+		response.Revision = user.Revision
 	}
 	return response, nil
 }

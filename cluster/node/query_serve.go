@@ -93,6 +93,7 @@ func startServices(n *Node) (*services, error) {
 	s.visibility = visible.NewReader(s.ctx, nc, queryTimeout)
 	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{
 		Open: n.config.OpenDestination, Secrets: n.secrets, Recipient: s.recipient, Peers: n.peerIDs, Self: n.ownID, Logger: n.log,
+		ModelSyncs: n.syncs.ByModel,
 	})
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
 	commands = append(commands, syncPreviewCommand(n.syncs), n.setSecretCommand())

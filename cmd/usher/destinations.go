@@ -40,7 +40,7 @@ docs/reference/destinations.md.`,
 }
 
 func destinationService(term *terminal, svc *control.Service) *destination.Service {
-	return destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(term).Logger})
+	return destination.NewService(svc.Conn(), destination.ServiceConfig{ModelSyncs: syncService(term, svc).ByModel, Logger: controlConfig(term).Logger})
 }
 
 // askNodeOnce sends a request that must not be repeated.

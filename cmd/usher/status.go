@@ -215,7 +215,7 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 			pending, lag = "unknown", "unknown"
 		}
 		state := string(s.State)
-		if s.Hold != nil {
+		if s.Hold != nil || (s.Awaits != nil && s.State == destination.StateRunning) {
 			state = "holding"
 		}
 		term.print("%-*s %-7s %-9s %9v %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
@@ -226,6 +226,9 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		printWorkers(term, &all[i])
 		if s := &all[i]; s.Hold != nil {
 			term.print("%s: %s; %s", s.Name, s.HoldText(), destination.HoldAdvice(s.Hold))
+		}
+		if s := &all[i]; s.Awaits != nil {
+			term.print("%s: its entries wait, because %s; %s", s.Name, s.Awaits.Reason, s.Awaits.Advice)
 		}
 		if s := &all[i]; s.Deferred > 0 {
 			term.print("%s: %d deferred by quiet hours so far; PENDING omits those that still wait", s.Name, s.Deferred)

@@ -25,6 +25,14 @@ const excluding = "- {channel: email, url: '%s', address: {trait: email}, consen
 // still reading.
 func (s *site) holdBackfill() (release func()) {
 	s.Helper()
+	release = s.holdNextBackfill()
+	s.apply(`{audience: weekly, when: {event: Product Viewed, within: 7d}}`)
+	return release
+}
+
+// holdNextBackfill keeps the next edit that needs a backfill from becoming active, until release is called.
+func (s *site) holdNextBackfill() (release func()) {
+	s.Helper()
 	js, err := jetstream.New(s.client.Conn())
 	testutil.Must(s, err)
 	report := func(revision string) {
@@ -32,7 +40,6 @@ func (s *site) holdBackfill() (release func()) {
 		testutil.Must(s, err)
 	}
 	report("0")
-	s.apply(`{audience: weekly, when: {event: Product Viewed, within: 7d}}`)
 	return func() { report("1000000") }
 }
 

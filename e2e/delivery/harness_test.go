@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -51,7 +52,9 @@ func siteOf(tb testing.TB, n *node.Node, client *usher.Client) *site {
 	return &site{TB: tb, client: client, control: control.New(n.Conn(), control.Config{Kinds: kinds()}), service: n.Destinations(), node: n}
 }
 
-func kinds() control.Kinds { return control.Kinds{catalog.Resource(), catalog.ChannelResource()} }
+func kinds() control.Kinds {
+	return control.Kinds{catalog.Resource(), catalog.ChannelResource(), traitsync.Resource()}
+}
 
 func (s *site) apply(format string, args ...any) {
 	s.Helper()

@@ -59,6 +59,8 @@
 //	filter.go                    filter        the checks on arrival, and before each attempt
 //	filter_barrier.go            barrier       a trigger's wait for the user's partition
 //	filter_gap.go                              a trigger's hold after a gap
+//	filter_rows.go               rowGate       a trigger's wait for a model's rows
+//	service_models.go            modelCache    what a trigger needs of the models in each revision
 //	filter_members.go                          the load of from: members
 //	filter_merge.go                            the exit and the entry of an identity merge
 //	filter_address.go                          the exits of a mirror that is keyed by address
@@ -107,6 +109,7 @@
 //	status.go                    Status        a destination's progress
 //	status_rule.go                             a campaign whose audience is paused
 //	status_gap.go                              what holds a trigger; retiring a forwarder
+//	status_rows.go               RowsWait      which model and sync a trigger waits for
 //	status_workers.go            Workers       counts a group's waiting and busy workers
 //	status_consumers.go          Consumer      the clients' consumers, which belong to no destination
 //	outcome_log.go               outcomeLog    stores outcomes by sequence

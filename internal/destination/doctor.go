@@ -113,6 +113,8 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Note, found, "its channel is paused: run "+ResumeChannelCommand(s.Channel)+"; "+s.meanwhile())
 	case s.State == StatePaused:
 		add(bus.Note, found, "run "+resume+"; "+s.meanwhile())
+	case s.Awaits != nil:
+		add(s.awaitSeverity(), found+"; its entries wait, because "+s.Awaits.Reason, s.Awaits.Advice+"; "+s.meanwhile())
 	case s.Hold != nil:
 		add(holdSeverity(s.Hold), found+"; "+s.HoldText(), HoldAdvice(s.Hold))
 	case s.Lag() >= lagWarning && s.To == preset.Workers:

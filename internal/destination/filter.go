@@ -36,9 +36,11 @@ type filter struct {
 	// keyFields are the carried fields by which a mirror's receiver finds a person, if not by ID.
 	keyFields []string
 	byID      bool // the receiver needs no exit when an address changes
-	// barrier returns nil once a user's membership records are current. Only triggers wait for it.
-	barrier func(context.Context, CaughtUpRequest) error
-	gaps    gapView // as of the barrier's latest response
+	// barrier succeeds once a user's membership records are current, and returns the revision that they reflect. Only
+	// triggers wait for it.
+	barrier func(context.Context, CaughtUpRequest) (uint64, error)
+	gaps    gapView  // as of the barrier's latest response
+	rows    *rowGate // nil for a webhook
 	// recipient reads the state of the user whom a trigger reaches, with their attributes if the map reads them.
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
@@ -296,12 +298,8 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 func (f *filter) followMembership(ctx context.Context, d *delivery) (verdict, error) {
 	entry := d.record
 	for range mergeChainMax + gap.Kept { // each merge and each changed value is a step
-		request := CaughtUpRequest{
-			Key:       entry.Key,
-			Anonymous: entry.UserID == "" || entry.Scope != "",
-			Revision:  f.rule.Revision, // rule 33
-		}
-		if err := f.barrier(ctx, request); err != nil {
+		revision, err := f.caughtUp(ctx, entry)
+		if err != nil {
 			return verdict{}, err
 		}
 		last, erased, err := f.latest(ctx, entry)
@@ -312,7 +310,7 @@ func (f *filter) followMembership(ctx context.Context, d *delivery) (verdict, er
 			if until, _ := f.gapWait(d); until.After(time.Now()) { // the barrier has just reported a gap
 				return verdict{}, errBehind
 			}
-			return f.addressed(ctx, d, entry)
+			return f.addressed(ctx, d, entry, revision)
 		}
 		v, err := f.continuation(ctx, d, entry)
 		if err != nil || v.send == nil {

@@ -36,6 +36,8 @@ type CaughtUpRequest struct {
 type CaughtUp struct {
 	Behind     Behind `json:"behind,omitempty"` // empty if nothing is
 	Partitions int    `json:"partitions"`
+	// Revision is set if nothing is behind. It is the newest revision whose edits all apply to the key.
+	Revision uint64 `json:"revision,omitempty"`
 	// Gaps is set if nothing is behind, but entries that came from a wait may have to wait longer.
 	Gaps *intake.State `json:"gaps,omitempty"`
 }
@@ -82,15 +84,15 @@ func newBarrier(nc *nats.Conn, log *slog.Logger, gaps *gapView) *barrier {
 	return &barrier{nc: nc, log: log, gaps: gaps, closed: make(map[int]time.Time)}
 }
 
-// pass returns nil if the user's stored transitions reflect the log as it is now, and else
+// pass returns [CaughtUp.Revision] if the user's stored transitions reflect the log as it is now, and else
 // errBehind or the reason why that is unknown.
-func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
+func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) (uint64, error) {
 	token, err := subject.Encode(string(r.Key))
 	if err != nil {
-		return nil // such a key has no log; its transition is unreadable
+		return 0, nil // such a key has no log; its transition is unreadable
 	}
 	if ask, err := b.admit(token, r.Anonymous); !ask {
-		return err
+		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, caughtUpTimeout)
 	defer cancel()
@@ -101,17 +103,17 @@ func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err != nil {
-		return b.failed(err)
+		return 0, b.failed(err)
 	}
 	b.partitions = response.Partitions
 	for _, scope := range b.scopes(token, r.Anonymous) {
 		b.updateScope(scope, response.Behind)
 	}
 	if response.Behind != "" {
-		return errBehind
+		return 0, errBehind
 	}
 	b.gaps.observe(response.Gaps)
-	return nil
+	return response.Revision, nil
 }
 
 // updateScope opens or closes a scope after a response. The caller holds b.mu.

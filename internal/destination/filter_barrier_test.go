@@ -40,7 +40,7 @@ func TestBarrierHoldsOnlyThePartitionThatIsBehind(t *testing.T) {
 	t.Parallel()
 	nc := connectWith(t, nil)
 	b := newBarrier(nc, slog.New(slog.DiscardHandler), new(gapView))
-	if b.pass(t.Context(), CaughtUpRequest{Key: "ann"}) == nil {
+	if _, err := b.pass(t.Context(), CaughtUpRequest{Key: "ann"}); err == nil {
 		t.Fatal("it passed while no node runs")
 	}
 	clear(b.closed)
@@ -62,7 +62,7 @@ func TestBarrierHoldsOnlyThePartitionThatIsBehind(t *testing.T) {
 	began := time.Now()
 	for i := range 200 {
 		key := usher.UserKey(fmt.Sprint("u", i))
-		if err := b.pass(t.Context(), CaughtUpRequest{Key: key}); errors.Is(err, errBehind) != isBehind(key) {
+		if _, err := b.pass(t.Context(), CaughtUpRequest{Key: key}); errors.Is(err, errBehind) != isBehind(key) {
 			t.Fatalf("%s: got %v", key, err)
 		}
 	}
@@ -74,7 +74,7 @@ func TestBarrierHoldsOnlyThePartitionThatIsBehind(t *testing.T) {
 func TestBarrierWithoutPermission(t *testing.T) {
 	t.Parallel()
 	nc := connectWith(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{subject.LookupPrefix + ">"}}})
-	if err := newBarrier(nc, slog.New(slog.DiscardHandler), new(gapView)).pass(t.Context(), CaughtUpRequest{Key: "ann"}); err != nil {
+	if _, err := newBarrier(nc, slog.New(slog.DiscardHandler), new(gapView)).pass(t.Context(), CaughtUpRequest{Key: "ann"}); err != nil {
 		t.Errorf("a webhook with the first release's permissions is held: %v", err)
 	}
 }

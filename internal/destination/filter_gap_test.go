@@ -32,12 +32,12 @@ func newGapRig(t *testing.T, cfg preset.Config) *gapRig {
 	cfg.Mode = preset.Trigger
 	g := &gapRig{rig: newRig(t, storedConfig(cfg), preset.Limits{}, always(http.StatusOK)), t: t}
 	g.endGap(time.Minute)
-	g.filter.barrier = func(context.Context, CaughtUpRequest) error {
+	g.filter.barrier = func(context.Context, CaughtUpRequest) (uint64, error) {
 		g.asked.Add(1)
 		state := *g.state.Load()
 		state.Now = time.Now().Add(g.ahead)
 		g.filter.gaps.observe(&state)
-		return nil
+		return 0, nil
 	}
 	return g
 }

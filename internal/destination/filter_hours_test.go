@@ -175,9 +175,9 @@ func TestEntryInAGuestsPlaceHasTheGuestsAge(t *testing.T) {
 func TestGapHoldsADeferredEntryFromItsMorning(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := newNightRig(t)
-		r.filter.barrier = func(context.Context, CaughtUpRequest) error {
+		r.filter.barrier = func(context.Context, CaughtUpRequest) (uint64, error) {
 			r.filter.gaps.observe(&intake.State{Now: time.Now(), OpenSince: r.started})
-			return nil
+			return 0, nil
 		}
 		r.enterIn(dhaka, "ann")
 		r.wantBy(t, 3*time.Hour+intake.WaitMax-time.Second)

@@ -49,7 +49,7 @@ func await(d *delivery, limit time.Duration, fallback verdict) verdict {
 func (f *filter) otherSide(ctx context.Context, r *record) (*record, error) {
 	token, err := subject.Encode(string(r.MergedWith))
 	if err == nil && f.cfg.Mode == preset.Trigger {
-		err = f.barrier(ctx, CaughtUpRequest{Key: r.MergedWith})
+		_, err = f.barrier(ctx, CaughtUpRequest{Key: r.MergedWith})
 	}
 	if err != nil {
 		return nil, err

@@ -90,13 +90,13 @@ func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (Reci
 	return r, cfg.Mode == preset.Trigger && (r.Entity || r.Require != "" || attributes || r.Policy != nil)
 }
 
-// addressed decides on an entry that is still current, by the state of its recipient.
-func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (verdict, error) {
+// addressed decides on an entry that is still current, by the state of its recipient in some revision or a later one.
+func (f *filter) addressed(ctx context.Context, d *delivery, entry *record, revision uint64) (verdict, error) {
 	v, userID := verdict{send: entry}, entry.UserID
 	var zone string
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
 		request.Message, request.Entered = f.messageID(d), d.At
-		request.Revision = f.rule.Revision
+		request.Revision = revision
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:

@@ -65,7 +65,7 @@ func TestTriggerSkipsInitialEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := &filter{cfg: &preset.Config{Mode: preset.Trigger}, read: func(context.Context, query) (*record, error) { return entry, nil }}
-	f.barrier = func(context.Context, CaughtUpRequest) error { return nil }
+	f.barrier = func(context.Context, CaughtUpRequest) (uint64, error) { return 0, nil }
 	for initial, want := range map[bool]verdict{false: {send: entry}, true: {skip: SkipRuleChanged}} {
 		if got, err := f.trigger(t.Context(), &delivery{record: entry, initial: initial}); err != nil || got != want {
 			t.Errorf("initial %t: got %+v, %v", initial, got, err)
@@ -162,11 +162,11 @@ func TestReplacementHasTheDeliverysID(t *testing.T) {
 func TestTriggerWaitsForItsRevisionAndSkipsEarlierVersions(t *testing.T) {
 	t.Parallel()
 	f := &filter{cfg: &preset.Config{Mode: preset.Trigger}, rule: control.Rule{Revision: 7, Version: 2}}
-	f.barrier = func(_ context.Context, r CaughtUpRequest) error {
+	f.barrier = func(_ context.Context, r CaughtUpRequest) (uint64, error) {
 		if r.Revision != 7 {
 			t.Errorf("the barrier's revision: got %d, want 7", r.Revision)
 		}
-		return errBehind
+		return 0, errBehind
 	}
 	for version, want := range map[uint64]Skip{1: SkipRuleChanged, 2: ""} {
 		got, err := f.beforeAttempt(t.Context(), &delivery{record: &record{summary: summary{Version: version}}})
@@ -181,19 +181,19 @@ func TestTriggerReadsTheRecordAfterTheBarrier(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		cfg := storedConfig(preset.Config{Mode: preset.Trigger, Attempts: 1})
 		r := newRig(t, cfg, preset.Limits{}, always(http.StatusOK))
-		r.filter.barrier = func(_ context.Context, request CaughtUpRequest) error {
+		r.filter.barrier = func(_ context.Context, request CaughtUpRequest) (uint64, error) {
 			if want := request.Key == "anon"; request.Anonymous != want {
 				t.Errorf("%s waits for all partitions: got %t, want %t", request.Key, request.Anonymous, want)
 			}
 			switch waited := time.Since(r.started); {
 			case waited < 10*time.Second:
-				return context.DeadlineExceeded
+				return 0, context.DeadlineExceeded
 			case waited < 20*time.Second:
-				return errBehind
+				return 0, errBehind
 			case request.Key == "buyer": // the order was the last of the backlog
 				r.toggle("buyer")
 			}
-			return nil
+			return 0, nil
 		}
 		r.toggle("buyer", "anon")
 		r.wantAfter(t, 19*time.Second)

@@ -41,7 +41,7 @@ func newRig(t *testing.T, cfg Config, limits preset.Limits, respond func([]strin
 	cfg.Sender = r
 	e := &Engine{cfg: cfg, log: slog.New(slog.DiscardHandler), filter: &filter{cfg: &cfg.Destination, read: r.read}}
 	e.filter.adapt(limits)
-	e.filter.barrier = func(context.Context, CaughtUpRequest) error { return nil }
+	e.filter.barrier = func(context.Context, CaughtUpRequest) (uint64, error) { return 0, nil }
 	r.scheduler = e.newScheduler(e.policy(), new(tally), func(context.Context, []outcome) {})
 	r.extend(time.Now().AddDate(1, 0, 0))
 	var running sync.WaitGroup

@@ -38,6 +38,8 @@ type ServiceConfig struct {
 	Secrets *secret.Store
 	// Recipient reads a recipient within this node. Without it, no destination on a channel runs.
 	Recipient func(context.Context, RecipientRequest) (*Recipient, error)
+	// ModelSyncs returns the sync of each model. Without it, no trigger waits for a stale sync, and no status names one.
+	ModelSyncs func(context.Context) (map[string]control.ModelSync, error)
 	// Peers returns the IDs of the cluster's nodes, in a stable order. Default: none.
 	Peers func() []string
 	// Self returns this node's ID among them. Default: none.
@@ -66,6 +68,7 @@ type Service struct {
 	redriven redriven
 	rules    atomic.Pointer[revisionRules]
 	loads    loads
+	models   *modelCache
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -81,6 +84,7 @@ func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s.js, _ = jetstream.New(conn.NATS()) // only an option can fail
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
+	s.models = &modelCache{definitions: conn.Definitions(), readSyncs: cfg.ModelSyncs, byRevision: make(map[uint64]*modelRules)}
 	if s.peers == nil {
 		s.peers = func() []string { return nil }
 	}
@@ -106,6 +110,7 @@ type stored struct {
 
 	channelState pause.Switch // zero without a channel
 	awaitsForms  bool         // it sends JSON only because of the installation's level
+	needs        triggerNeeds
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
@@ -117,6 +122,7 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	}
 	d.Destination, d.invalid = s.parsed.parse(r, channel.Spec)
 	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
+	d.needs = triggerNeeds{require: d.Destination.Require, all: slices.Concat(r.Needs, channel.Needs)}
 	if !r.Start.IsZero() && d.Destination.Mode != preset.Trigger {
 		d.Since = r.Start
 	}
@@ -255,6 +261,9 @@ func (s *Service) statuses(ctx context.Context, in *inspector) ([]Status, error)
 		}
 	}
 	s.markPausedRules(ctx, statuses)
+	if err := s.markAwaitedRows(ctx, all, statuses); err != nil { // as in markPausedRules
+		s.log.Debug("the triggers' states ignore their models", "err", err)
+	}
 	webhooks, err := in.webhooks(ctx)
 	return slices.Concat(statuses, webhooks), err
 }
@@ -335,6 +344,7 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	if e, err = New(s.conn.NATS(), cfg); err == nil {
 		e.outcomes = s.outcomeLog(e.durable)
 		e.filter.outcomes = e.outcomes
+		e.filter.rows = s.newRowGate(d)
 		e.filter.skipUntil.Store(d.skipUntil())
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)

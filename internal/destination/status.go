@@ -58,6 +58,8 @@ type Status struct {
 
 	Hold *intake.Hold `json:"hold,omitempty" doc:"Set while a gap holds the oldest pending entry of a running trigger."`
 
+	Awaits *RowsWait `json:"awaits,omitempty" doc:"Set while a stored trigger sends nothing until a sync has loaded a model."`
+
 	Workers *Workers `json:"workers,omitempty" doc:"A group's workers at all nodes, up to a second ago. Absent unless a node has counted them."`
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
@@ -235,6 +237,7 @@ func WithoutWebhookNames(all []Status) []Status {
 		if s.Kind == KindStored {
 			public := *s
 			public.Problem, public.LastError = "", "" // they may name a node's secrets and files
+			public.Awaits = nil                       // it names private columns
 			stored = append(stored, public)
 			continue
 		}

@@ -27,7 +27,8 @@ func Examine(ctx context.Context, cfg bus.Config, kinds control.Kinds) []bus.Fin
 		return append(findings, bus.Finding{Severity: bus.Warning, Check: "destinations", Found: "not checked: " + err.Error()})
 	}
 	defer conn.Close()
-	findings = append(findings, ExamineProduct(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}))...)
+	destinations := destination.NewService(conn, destination.ServiceConfig{ModelSyncs: syncs.NewService(conn, syncs.Config{}).ByModel})
+	findings = append(findings, ExamineProduct(ctx, conn, destinations)...)
 	if slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "permissions" && f.Severity == bus.Failure }) {
 		return findings // a denied read would only time out
 	}

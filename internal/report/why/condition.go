@@ -56,6 +56,8 @@ func (f *facts) blocked(c audience.Condition, x *membership.Explained, want bool
 		if want {
 			v = f.sequence(c, x)
 		}
+	case *audience.ModelRows:
+		v = f.modelRows(c, want)
 	}
 	v.detail = cmp.Or(v.detail, fmt.Sprintf("%s: found %s, compared with %s", x.Condition, value(x.Observed), x.Needs))
 	return v
@@ -322,6 +324,8 @@ func (f *facts) began(c audience.Condition) (at int64) {
 		}
 	case *audience.Aggregate:
 		m = &c.Match
+	case *audience.ModelRows:
+		return f.began(c.ID.Of)
 	case *audience.Group:
 		for i := 0; c.Kind != audience.None && i < len(c.Of); i++ {
 			at = max(at, f.began(c.Of[i]))

@@ -139,6 +139,9 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 	if v.oneOfSeveral {
 		v.text = say("{}; no alternative in the rule makes up for that", v.text)
 	}
+	if f.Awaits != nil {
+		v.text = say("{}; also, nobody gets this message for now, because {}", v.text, f.Awaits.Reason)
+	}
 	return v
 }
 

@@ -16,6 +16,9 @@ func (f *facts) outcome(d *destination.Delivery) verdict {
 		if !d.DueAt.IsZero() {
 			return f.deferred(d)
 		}
+		if f.Awaits != nil && f.State == destination.StateRunning {
+			return verdict{code: Pending, text: say("Due since {}, but waiting, because {}", d.At, f.Awaits.Reason), detail: f.Awaits.Advice}
+		}
 		if d.Hold != nil && f.State == destination.StateRunning {
 			return held(d)
 		}
@@ -73,6 +76,9 @@ func (f *facts) skipped(d *destination.Delivery) verdict {
 			return silent
 		}
 		v.code, v.text = BeforeLaunch, say("Qualified before the launch or a change of the rule, so the entry at {} brought no message", d.At)
+		if name := f.currentModel(); name != "" {
+			v.text = say("The entry at {} brought no message: it came from the launch, a change of the rule, or a silent load of model {}", d.At, name)
+		}
 		return v
 	case skip == destination.SkipMerged:
 		v.code, v.text = SignedIn, say("Entered at {} under two IDs, and the other one has the message's outcome", d.At)

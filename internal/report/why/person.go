@@ -134,20 +134,20 @@ func (p *person) named(m *audience.Match) (found []int) {
 
 // matching returns the indexes of the events that pass a match. It has the evaluator apply the filter. decided is
 // false for a filter that may read more than the event.
-func (p *person) matching(m *audience.Match) (found []int, decided bool) {
-	found = p.named(m)
+func (f *facts) matching(m *audience.Match) (found []int, decided bool) {
+	found = f.named(m)
 	if len(found) == 0 || (len(m.Where) == 0 && m.CEL == "") {
 		return found, true
 	}
 	refers := func(c audience.Comparison) bool {
 		return slices.ContainsFunc(c.Operators, func(o audience.Operator) bool { return o.Ref != "" })
 	}
-	if m.CEL != "" || slices.ContainsFunc(m.Where, refers) {
+	if m.CEL != "" || slices.ContainsFunc(m.Where, refers) || f.readsRows("", m.Where) {
 		return nil, false
 	}
 	once := []audience.Operator{{Op: audience.OpGte, Operand: 1.0}}
 	alone := &audience.Definition{Audience: "match", When: &audience.Count{Match: *m, Count: once, Within: audience.Window{Lifetime: true}}}
-	set, err := rules.CompileAt(rules.EvaluationVersion, p.level, 1, []audience.Versioned{{Definition: alone, Version: 1}})
+	set, err := rules.CompileAt(rules.EvaluationVersion, f.level, 1, []audience.Versioned{{Definition: alone, Version: 1}})
 	if err != nil {
 		return nil, false
 	}
@@ -155,7 +155,7 @@ func (p *person) matching(m *audience.Match) (found []int, decided bool) {
 	return slices.DeleteFunc(found, func(i int) bool {
 		passes := false
 		run := dryrun.New(set, session.Config{}, func(*membership.Published) { passes = true })
-		if run.Apply(dryrun.Message{Kind: rules.EventInput, At: p.events[i].At, Seq: 1, Body: p.events[i].Body}) != nil {
+		if run.Apply(dryrun.Message{Kind: rules.EventInput, At: f.events[i].At, Seq: 1, Body: f.events[i].Body}) != nil {
 			decided = false
 		}
 		return !passes

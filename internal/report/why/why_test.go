@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -65,7 +66,7 @@ func playFollower(t *testing.T, key membership.AudienceKey, rule, story string, 
 func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, until int64) *facts {
 	t.Helper()
 	const follows = "follow: true, when: {audience: a}"
-	const format = "[{audience: a, %s}, {audience: plain, %s}, {audience: measured, %s}, {audience: by-day, %s}]"
+	const format = "[{audience: a, %s}, {audience: plain, %s}, {audience: measured, %s}, {audience: by-day, %s}, {model: product, id: id}]"
 	const hours = ", enter_during: {hour: {gte: 9, lt: 21}, tz: Europe/Paris}"
 	parsed, err := rules.Parse("", fmt.Appendf(nil, format, rule, follows, follows+holdout, follows+hours))
 	testutil.Must(t, err)
@@ -77,6 +78,8 @@ func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, 
 	}
 	set, err := rules.Compile(1, versioned)
 	testutil.Must(t, err)
+	products := []model.Change{{ID: "boot", Row: `{"brand":"Acme","in_stock":false}`}, {ID: "hat", Row: `{"in_stock":true}`}}
+	set = set.WithRows(model.Tables{"product": new(model.Table).With(products)})
 	f := &facts{campaign: &campaign{Status: destination.Status{Channel: "email"}}, person: &person{Inspection: new(actors.Inspection)}, rule: all[key], all: all}
 	f.level = set.Level()
 	heldOut := key
@@ -366,7 +369,7 @@ func TestFilterUsesTheZonesOfTheInstallationsLevel(t *testing.T) {
 		Body: []byte(`{"userId":"ann","event":"Booked","properties":{"starts":"2026-12-15T12:00:00"}}`),
 	}
 	for at, want := range map[level.Level]int{22: 1, 23: 0} {
-		ann := &person{events: []*journal.Event{booked}, level: at}
+		ann := &facts{person: &person{events: []*journal.Event{booked}, level: at}}
 		if found, decided := ann.matching(&parsed[0].When.(*audience.Count).Match); !decided || len(found) != want {
 			t.Errorf("level %d: got %d matching events and decided %t, want %d and true", at, len(found), decided, want)
 		}

@@ -92,7 +92,27 @@ func (s *Service) guarded(ctx context.Context, plan *Plan) (map[membership.Audie
 			found[key] = plan.channels[i].Name
 		}
 	}
+	if err == nil && slices.ContainsFunc(plan.Changes(), func(item Item) bool { return item.Kind == KindModel }) {
+		err = s.guardModels(ctx, plan, found)
+	}
 	return found, err
+}
+
+// guardModels adds the models that a channel's definitions read, before or after a plan that changes a model. A new id
+// path changes what every path through it means, also in an exclusion.
+func (s *Service) guardModels(ctx context.Context, plan *Plan, guarded map[membership.AudienceKey]string) error {
+	for _, p := range []*Plan{plan.empty(), plan} {
+		set, err := s.rulesAfter(ctx, p)
+		if err != nil {
+			return err
+		}
+		for i := range plan.channels {
+			for _, name := range modelsRead(set, plan.channels[i].Needs...) {
+				guarded[audience.ModelKey(name)] = plan.channels[i].Name
+			}
+		}
+	}
+	return nil
 }
 
 // withInfluences returns some definitions, and all that affect them: those that they read, their caps, and the lists

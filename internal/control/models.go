@@ -233,12 +233,18 @@ func (p *Plan) empty() *Plan {
 	return unchanged
 }
 
-// modelUseAfter returns the definitions and resources as they are once a plan is stored. It reads no rows.
-func (s *Service) modelUseAfter(ctx context.Context, plan *Plan) (*modelUse, error) {
+// rulesAfter returns the rule set as it is once a plan is stored. It reads no rows.
+func (s *Service) rulesAfter(ctx context.Context, plan *Plan) (*rules.RuleSet, error) {
 	set, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)
 	if err == nil && set == nil {
 		_, set, err = s.conn.Definitions().RuleSet(ctx, plan.Definitions.Revision)
 	}
+	return set, err
+}
+
+// modelUseAfter returns the definitions and resources as they are once a plan is stored.
+func (s *Service) modelUseAfter(ctx context.Context, plan *Plan) (*modelUse, error) {
+	set, err := s.rulesAfter(ctx, plan)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -105,6 +106,19 @@ func TestExclusionCannotDependOnCurrentRows(t *testing.T) {
 	r.refuses(r.dryRun(channelWith("exclude: blocked")), refusal)
 	r.store(channelWith("exclude: blocked"), trialAudience("{event: Refund, where: {product_id.brand: Acme}}", ""))
 	r.refuses(r.dryRun(trialAudience(onTrial, "")), refusal)
+}
+
+func TestEditorCannotGiveAnExclusionsPathToAModel(t *testing.T) {
+	t.Parallel()
+	r := newModelRig(t, productModel, channelWith("exclude: blocked"), "{audience: blocked, when: {event: Complaint, where: {ticket.name: spam}}}")
+	editor := auth.WithPrincipal(t.Context(), auth.Principal{Scope: auth.Edit})
+	for ids, want := range map[string]control.Code{"[product_id, sku]": "", "[product_id, ticket]": control.CodeForbidden} {
+		plan, err := r.Apply(editor, control.Actor{}, r.dryRun("{model: product, id: "+ids+"}"))
+		testutil.Must(t, err)
+		if err := r.Authorize(editor, plan); control.CodeOf(err) != want {
+			t.Errorf("id: %s: got %v, want the code %q", ids, err, want)
+		}
+	}
 }
 
 func TestCompleteFilesAreRefusedWithoutAnInstallation(t *testing.T) {

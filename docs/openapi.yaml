@@ -2076,12 +2076,43 @@ components:
         - failed
         - untried
       type: object
+    DestinationRowsWait:
+      additionalProperties: false
+      properties:
+        advice:
+          description: How to end the wait, in words.
+          type: string
+        columns:
+          description: The columns that the trigger reads, and that none of the model's loads has brought.
+          items:
+            type: string
+          type: array
+        model:
+          type: string
+        reason:
+          description: The cause in words. Do not match it.
+          type: string
+        staleSince:
+          description: Set if it waits because the sync is stale.
+          format: date-time
+          type: string
+        sync:
+          description: The sync that loads the model. Absent if none does.
+          type: string
+      required:
+        - model
+        - reason
+        - advice
+      type: object
     DestinationStatus:
       additionalProperties: false
       properties:
         audience:
           description: Absent for all audiences.
           type: string
+        awaits:
+          $ref: "#/components/schemas/DestinationRowsWait"
+          description: Set while a stored trigger sends nothing until a sync has loaded a model.
         channel:
           description: The channel that it sends through.
           type: string
@@ -5699,10 +5730,16 @@ components:
           description: "Updates that fire no trigger: those of a first run, a new column, an edit or a resend."
           format: int64
           type: integer
+        massChange:
+          description: The run was held for a change that would fire many triggers, so announce applies.
+          type: boolean
         mode:
           enum:
             - full
             - incremental
+          type: string
+        model:
+          description: The model that the run loads. The counts are then of its rows.
           type: string
         node:
           type: string
@@ -5711,11 +5748,11 @@ components:
           format: int64
           type: integer
         people:
-          description: Users with a row in the main table.
+          description: Users with a row in the main table, or the usable rows of a model.
           format: int64
           type: integer
         removed:
-          description: Users whose traits were unset because their row is gone.
+          description: Users whose traits were unset because their row is gone, or the rows that a model lost.
           format: int64
           type: integer
         rows:
@@ -5725,6 +5762,16 @@ components:
         seconds:
           format: double
           type: number
+        silent:
+          description: Why none of the model's changes fires a trigger.
+          enum:
+            - first
+            - restored
+            - requested
+            - resumed
+            - edited
+            - columns
+          type: string
         started:
           format: date-time
           type: string
@@ -5736,7 +5783,7 @@ components:
           format: int64
           type: integer
         warning:
-          description: Columns that the definitions spell differently.
+          description: Columns that the definitions spell differently or misread. For a model, also its first bad rows.
           type: string
       required:
         - started
@@ -5755,7 +5802,10 @@ components:
       additionalProperties: false
       properties:
         accept:
-          description: Proceed although a table lost a column or most of its rows.
+          description: Proceed although a table lost a column or most of its rows, or a model's load is held. A model's run then fires no trigger.
+          type: boolean
+        announce:
+          description: "With accept, for a model: let the held change fire triggers."
           type: boolean
         full:
           description: Read all rows although the sync has a cursor.
@@ -5799,6 +5849,9 @@ components:
         lastSuccess:
           description: When the last successful run ended.
           format: date-time
+          type: string
+        model:
+          description: The model that it loads.
           type: string
         name:
           type: string

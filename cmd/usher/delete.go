@@ -22,7 +22,7 @@ Each member exits with cause rule_changed. The command asks for confirmation if
 there are members, and on a terminal also if imported events, or a destination's
 pending transitions or dead letters, would be lost.
 
-Give other definitions as attribute:NAME, entity:NAME or cap:NAME, and a
+Give other definitions as KIND:NAME, such as attribute:NAME or model:NAME, and a
 resource as KIND/NAME. Deleting an entity also asks, because its keys lose their
 state. Unless you set --wait, only time without progress counts toward it.`,
 		Example: `  usher delete high-intent

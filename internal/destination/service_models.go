@@ -144,7 +144,8 @@ func (c *modelCache) read(ctx context.Context, revision uint64) (*modelRules, er
 	if len(r.models) == 0 {
 		return r, nil
 	}
-	if r.reads = c.readsOf(r.edit); r.reads != nil {
+	r.reads = c.readsOf(r.edit)
+	if r.reads != nil {
 		return r, nil
 	}
 	r.reads = new(editReads)

@@ -4818,6 +4818,10 @@ components:
         people:
           format: int64
           type: integer
+        unloaded:
+          items:
+            $ref: "#/components/schemas/RecordedUnloaded"
+          type: array
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -4912,6 +4916,10 @@ components:
             maxItems: 2
             minItems: 2
             type: array
+          type: array
+        unloaded:
+          items:
+            $ref: "#/components/schemas/RecordedUnloaded"
           type: array
         warnings:
           description: Parts of the request that were ignored.
@@ -5135,6 +5143,21 @@ components:
         - condition
         - reason
         - users
+      type: object
+    RecordedUnloaded:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        columns:
+          items:
+            type: string
+          type: array
+        model:
+          type: string
+      required:
+        - audience
+        - model
       type: object
     Resource:
       additionalProperties: false

@@ -102,10 +102,13 @@ func (k *keyAudit) claimDeclared(c *body) {
 }
 
 // receiveOwned applies a transfer that lists a merged id's owned entities. Like a history, it shows that its
-// recipient is a user.
+// recipient is a user. An entity's notice to an anonymous owner names no user, and shows nothing.
 func (k *keyAudit) receiveOwned(s *step) []transfer {
 	k.applied++
 	k.place(s.at, s.message.Seq)
+	if s.body.ownedAlong.to == "" {
+		return nil
+	}
 	defer k.evaluateIfNamed(s.body.ownedFrom)()
 	k.noteUserID(string(k.key))
 	k.userID = string(k.key)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -175,7 +174,7 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	listedAt := max(c.At, w.notified[ownerNotice{c.Owner, c.Entity, c.EventTime}])
 	var first *steppedLink
 	for i, l := range w.linked[c.Owner] {
-		if l.At >= c.EventTime && (first == nil || cmp.Or(cmp.Compare(max(l.stepped, listedAt), max(first.stepped, listedAt)), cmp.Compare(l.At, first.At)) < 0) {
+		if l.At >= c.EventTime && (first == nil || l.takesListBefore(first, listedAt)) {
 			first = &w.linked[c.Owner][i]
 		}
 	}
@@ -203,4 +202,14 @@ type ownerNotice struct {
 type steppedLink struct {
 	rules.Link
 	stepped int64
+}
+
+// takesListBefore reports whether a link takes an entity that was listed at an instant, in place of one that was
+// stepped before it. Of the links that the listing finds, that is the one with the earliest instant. Otherwise it is
+// the first to arrive, although log time may stand still between two.
+func (l *steppedLink) takesListBefore(other *steppedLink, listedAt int64) bool {
+	if l.stepped <= listedAt && other.stepped <= listedAt {
+		return l.At < other.At
+	}
+	return l.stepped < other.stepped
 }

@@ -57,6 +57,9 @@ func (h rowHistory) bind(set *rules.RuleSet) *rules.RuleSet {
 	revision := set.Revision()
 	rows := h[revision]
 	set = set.WithColumns(rows.Columns).WithRows(rows.Tables)
+	if edit := h.lastEdit(revision); edit > 0 {
+		set = set.WithEdits(edit, h.lastEdit(edit-1))
+	}
 	if rows.isLoad() {
 		return h.asLoad(set, revision, h[revision-1].Tables)
 	}

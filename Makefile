@@ -411,7 +411,7 @@ vet: ## go vet
 
 .PHONY: sim
 sim: ## the simulation and the differential test: SEEDS=10000 for a long run, RACE=-race
-	$(TEST_IN_PROCESS) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
+	$(TEST_IN_PROCESS) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS) -loads=$$((1 + $(SEEDS) / 50))
 	$(TEST) ./e2e/audit -- $(RACE)
 
 .PHONY: properties

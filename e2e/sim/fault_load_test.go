@@ -10,10 +10,11 @@ import (
 // loadsCovered is from how many seeds on TestLoads must have met each kind of load.
 const loadsCovered = 20
 
-var loadsFlag = flag.Int("loads", 2, "seeds of TestLoads, for each kind of run")
+var loadsFlag = flag.Int("loads", 1, "seeds of TestLoads, for each kind of run")
 
 // TestLoads is the simulation with rules that read models, and with loads at random steps among all other faults.
 func TestLoads(t *testing.T) {
+	t.Parallel()
 	first, n := *firstFlag, uint64(*loadsFlag)
 	if *seedFlag >= 0 {
 		first, n = uint64(*seedFlag), 1
@@ -25,6 +26,7 @@ func TestLoads(t *testing.T) {
 		"imports":  {Language: generate.Whole, Imports: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			cfg.Models, cfg.Trace = true, *seedFlag >= 0 && testing.Verbose()
 			faults := make(map[string]int)
 			for _, r := range runSeeds(first, n, cfg) {

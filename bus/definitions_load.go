@@ -75,7 +75,8 @@ func (d *Definitions) joinLoad(ctx context.Context, r *manifestRecord) (Manifest
 	for i := range r.Models {
 		r.Models[i].Columns = listed[r.Models[i].Name]
 	}
-	m.Revision, m.Models, m.storedAt = r.Revision, r.Models, r.storedAt
+	m.Revision, m.storedAt = r.Revision, r.storedAt
+	m.Models = r.Models
 	m.edit, m.news = r.Edit, r.News
 	return m, nil
 }
@@ -275,7 +276,8 @@ func (m *Manifest) successorWith(loaded *model.Stored) Manifest {
 	next := *m
 	next.Revision++
 	next.Models = withModel(m.Models, loaded)
-	next.edit, next.news, next.previous = 0, false, m.edit
+	next.previous = m.edit
+	next.edit, next.news = 0, false
 	next.Digest = digestOf(&next)
 	return next
 }

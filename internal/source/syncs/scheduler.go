@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const (
@@ -15,6 +16,9 @@ const (
 	sweepInterval = 30 * time.Second
 	// runsMax bounds a node's concurrent runs, each of which sorts in up to 48 MB.
 	runsMax = 4
+	// modelRunsMax bounds the runs of models apart from those. They can wait for a whole backfill, and must not hold up
+	// a sync of opt-outs meanwhile.
+	modelRunsMax = audience.ModelsMax
 )
 
 // scheduler starts a node's runs. Only its loop uses its fields.
@@ -36,7 +40,7 @@ type activeRun struct {
 
 // Run runs the syncs that are due until ctx ends, and hands over those that are unfinished.
 func (s *Service) Run(ctx context.Context) {
-	c := &scheduler{Service: s, active: make(map[string]activeRun), waiting: make(map[string]time.Time), ended: make(chan string, runsMax)}
+	c := &scheduler{Service: s, active: make(map[string]activeRun), waiting: make(map[string]time.Time), ended: make(chan string, runsMax+modelRunsMax)}
 	defer c.group.Wait()
 	changed := make(chan []control.Resource)
 	c.group.Go(func() {
@@ -106,10 +110,7 @@ func (c *scheduler) startDue(ctx context.Context) error {
 	}
 	c.latest = latest
 	for _, sync := range c.overdue() {
-		if len(c.active) == runsMax {
-			break
-		}
-		if c.leftToOthers(ctx, sync) {
+		if !c.hasRoom(sync) || c.leftToOthers(ctx, sync) {
 			continue
 		}
 		run, err := c.claim(ctx, sync)
@@ -128,6 +129,20 @@ func (c *scheduler) startDue(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+// hasRoom reports whether this node may start another run like that of a sync.
+func (c *scheduler) hasRoom(sync *stored) bool {
+	models := 0
+	for _, run := range c.active {
+		if run.sync.model != "" {
+			models++
+		}
+	}
+	if sync.model != "" {
+		return models < modelRunsMax
+	}
+	return len(c.active)-models < runsMax
 }
 
 // overdue returns the syncs that are due, the longest waiting first.

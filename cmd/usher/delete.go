@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -66,6 +68,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 		leaving, err = confirmDelete(ctx, term, in, audiences, len(concerns)+len(plan.EndsMeasurements) > 0)
 		return err
 	}
+	loaders := modelSyncs(ctx, in, names)
 	plan, err := in.Apply(ctx, request)
 	if control.CodeOf(err) == control.CodeNotFound {
 		return &remedyError{err, "nothing was deleted; `usher get` lists the audiences, and `usher destinations list` the destinations"}
@@ -74,6 +77,9 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 		return err
 	}
 	for _, item := range plan.Resources(control.Removed) {
+		if loaders[item.Ref()] != "" { // its state is the model's
+			continue
+		}
 		if kind, err := resourceKinds().Find(item.Kind); err == nil && kind.RecreationRisk != "" {
 			term.say("the state of %s is deleted too; if you apply it again, under any name, %s", item.Ref(), kind.RecreationRisk)
 		}
@@ -106,4 +112,24 @@ func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, k
 		return leaving, nil
 	}
 	return leaving, term.confirm(ctx, "delete "+listed(keys)+"?", "nothing was deleted")
+}
+
+// modelSyncs returns the models that the syncs among some names load.
+func modelSyncs(ctx context.Context, in admin.Installation, names []string) map[control.Ref]string {
+	models := make(map[control.Ref]string)
+	for _, name := range names {
+		ref := control.ParseRef(name)
+		if ref.Kind != syncs.Kind {
+			continue
+		}
+		listing, err := in.List(ctx, &admin.Query{Name: ref.String(), Format: admin.JSON})
+		if err != nil || len(listing.Documents) == 0 { // the deletion reports it
+			continue
+		}
+		var document struct{ Model string }
+		if json.Unmarshal([]byte(listing.Documents[0].Text), &document) == nil {
+			models[ref] = document.Model
+		}
+	}
+	return models
 }

@@ -47,3 +47,27 @@ func TestColumnNames(t *testing.T) {
 		t.Error("one of two similar columns is chosen")
 	}
 }
+
+func TestNumericKeyOfAModelLosesItsZeros(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		key, value string
+		ofModel    bool
+		want       string
+	}{
+		{"7.00", `7.00`, true, "7"},
+		{"7.50", `7.50`, true, "7.5"},
+		{"1e+06", `1e+06`, true, "1000000"},
+		{"7.00", `"7.00"`, true, "7.00"},
+		{"7.00", `7.00`, false, "7.00"},
+	} {
+		layout, err := NewLayout(Table{Key: "id", OfModel: c.ofModel}, []string{"id"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		row := layout.Row([]byte(c.key), func(to []byte, _ int) []byte { return append(to, c.value...) })
+		if string(row.Key) != c.want {
+			t.Errorf("%+v: got %s", c, row.Key)
+		}
+	}
+}

@@ -128,7 +128,8 @@ var (
 // ForSync words a reader's warning for a stored sync, which has fields in place of flags.
 func ForSync(message string) string {
 	message = typeFlag.ReplaceAllString(message, "types: {$1: $2}")
-	return columnsFlag.ReplaceAllString(message, "columns: [$1]")
+	message = columnsFlag.ReplaceAllString(message, "columns: [$1]")
+	return strings.ReplaceAll(message, "--encoding", "the field encoding")
 }
 
 func (r *reader) add(row source.Row) error {

@@ -22,7 +22,7 @@ func CompareModelColumns(ctx context.Context, conn *bus.Conn, name string, sourc
 	if err != nil {
 		return nil, err
 	}
-	_, set, err := conn.Definitions().RuleSet(ctx, newest.Revision)
+	_, set, err := conn.Definitions().BoundRuleSet(ctx, newest.Revision) // a node has compiled it already
 	if err != nil {
 		return nil, err
 	}

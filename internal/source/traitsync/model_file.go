@@ -35,6 +35,9 @@ func ReadModelFile(
 	for _, warning := range reading.Warnings {
 		warn(warning)
 	}
+	if reading.Rows == 0 {
+		warn(path + ": the file has no rows")
+	}
 	if reading.Bad > 0 {
 		warn(fmt.Sprintf("bad rows (%d) are left out: %s", reading.Bad, strings.Join(reading.Named, "; ")))
 	}

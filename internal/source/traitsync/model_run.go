@@ -237,7 +237,7 @@ func (r *modelRun) judge(ctx context.Context) (emptied, mass []string, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	_, set, err := r.conn.Definitions().RuleSet(ctx, newest.Revision)
+	_, set, err := r.conn.Definitions().BoundRuleSet(ctx, newest.Revision)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -58,7 +58,8 @@ func modelFile(ctx context.Context, path string, declared *audience.Model, syncD
 	table := s.at(path)
 	table.Name, table.Query = "", ""
 	if extension(path) != extension(s.Path) { // these describe another kind of file
-		table.Format, table.Encoding, table.Sheet = "", "", ""
+		table.Format, table.Encoding = "", ""
+		table.Sheet = ""
 	}
 	return table, err
 }

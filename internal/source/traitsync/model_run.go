@@ -156,7 +156,8 @@ func (r *modelRun) read(ctx context.Context, out *syncs.Run) (err error) {
 	}
 	reading := r.reading
 	usable := int64(reading.Rows - reading.Bad)
-	out.Rows, out.People, out.Bad = int64(reading.Rows), usable, int64(reading.Bad)
+	out.Rows, out.Bad = int64(reading.Rows), int64(reading.Bad)
+	out.People = usable
 	if usable == 0 && reading.Bad > 0 {
 		return errAllBad(reading)
 	}

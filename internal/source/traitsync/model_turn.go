@@ -57,38 +57,53 @@ func (t *turn) run(ctx context.Context, store func() (revision uint64, err error
 	if err := t.poll(ctx, t.take); err != nil {
 		return err
 	}
+	defer t.release(ctx)
 	stopRenewing := retry.Every(turnLease/5, func(time.Time) {
 		_ = t.keep(ctx, turnLease) // the next tick tries again
 	})
+	defer stopRenewing()
 	revision, err := store()
-	if err == nil {
-		err = t.awaitComplete(ctx, revision)
+	if err != nil {
+		return err
 	}
-	stopRenewing()
+	return t.awaitComplete(ctx, revision)
+}
+
+// release ends the turn with its rest, also if the run was stopped.
+func (t *turn) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	if err := t.keep(ctx, restAfter(t.swept)); err != nil {
 		t.log.Warn("the rest after a model's load was not recorded", "err", err)
 	}
-	return err
 }
 
 func restAfter(sweep time.Duration) time.Duration { return restFactor * max(sweep-briefSweep, 0) }
 
-// poll calls done until it reports true. It outlasts errors, because a run waits through a failover.
+// poll calls done until it reports true. It outlasts transient errors, because a run waits through a failover.
 func (t *turn) poll(ctx context.Context, done func(context.Context) (bool, error)) error {
 	for attempt := 0; ; attempt++ {
 		reached, err := done(ctx)
+		if err != nil && !bus.Passes(err) && !errors.Is(err, bus.ErrRecordChanged) {
+			return err
+		}
 		if reached && err == nil {
 			return nil
-		}
-		if err != nil {
-			t.log.Debug("a model's load is still waiting", "err", err)
 		}
 		if err := retry.Sleep(ctx, retry.Backoff(attempt/4, pollMin, pollMax)); err != nil {
 			return err
 		}
 	}
+}
+
+// progress returns how far the nodes are. While that is unknown, they have reached nothing.
+func (t *turn) progress(ctx context.Context) syncs.Revisions {
+	reached, err := t.revisions(ctx)
+	if err != nil {
+		t.log.Debug("a model's load is still waiting", "err", err)
+		return syncs.Revisions{}
+	}
+	return reached
 }
 
 // take takes the turn if it is free, and every revision is complete.
@@ -99,11 +114,7 @@ func (t *turn) take(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	newest, err := t.conn.Definitions().Manifest(ctx)
-	if err != nil {
-		return false, err
-	}
-	reached, err := t.revisions(ctx)
-	if err != nil || reached.Complete < newest.Revision {
+	if err != nil || t.progress(ctx).Complete < newest.Revision {
 		return false, err
 	}
 	return true, t.write(ctx, record.Revision, turnLease)
@@ -136,19 +147,18 @@ func (t *turn) write(ctx context.Context, revision uint64, d time.Duration) erro
 func (t *turn) awaitComplete(ctx context.Context, revision uint64) error {
 	looked := time.Now()
 	return t.poll(ctx, func(ctx context.Context) (bool, error) {
-		reached, err := t.revisions(ctx)
-		if err == nil && reached.Sweeping {
+		reached := t.progress(ctx)
+		if reached.Sweeping {
 			t.swept += min(time.Since(looked), 4*pollMax)
 		}
 		looked = time.Now()
-		return reached.Complete >= revision, err
+		return reached.Complete >= revision, nil
 	})
 }
 
 // awaitLive waits until every log has a revision.
 func (t *turn) awaitLive(ctx context.Context, revision uint64) error {
 	return t.poll(ctx, func(ctx context.Context) (bool, error) {
-		reached, err := t.revisions(ctx)
-		return reached.Live >= revision, err
+		return t.progress(ctx).Live >= revision, nil
 	})
 }

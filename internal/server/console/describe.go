@@ -100,7 +100,7 @@ func describeCondition(c audience.Condition, depth int, join string) []Line {
 	case *audience.Formula:
 		out := []Line{{depth, join, "satisfy the " + c.Label()}}
 		for _, named := range c.Named() {
-			out = append(out, Line{depth + 1, "", named.Name + " is " + named.Value.Label()})
+			out = append(out, Line{depth + 1, "", named.Name + " is " + describeValue(named.Value)})
 		}
 		return out
 	case *audience.Sequence:
@@ -158,7 +158,7 @@ func describeLeaf(c audience.Condition) string {
 	case *audience.User:
 		return map[bool]string{true: "are known users", false: "are anonymous visitors"}[c.Known]
 	case *audience.ModelRows:
-		return "have a " + c.Label() + " that is " + c.Needs()
+		return describeModelRows(c)
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
 	case *audience.TimeOfDay:

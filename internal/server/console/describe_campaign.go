@@ -20,6 +20,8 @@ func describeIdiom(c audience.Condition) string {
 		if s, ok := c.Of.(*audience.SessionProperty); ok && s.Path == "events" && isAtLeastOne(s.Operators) {
 			return "are not in a visit"
 		}
+	case *audience.Formula:
+		return describeProductFormula(c)
 	case *audience.Aggregate:
 		if c.Kind == audience.Last {
 			return describeLastView(c)

@@ -92,6 +92,8 @@ type checkResponse struct {
 	Findings []finding         `json:"findings"`
 	Changes  string            `json:"changes,omitempty"`
 	Triggers []control.Trigger `json:"triggers,omitempty"`
+	// CapPeriod is that of the frequency cap which a trigger on the draft would need: see [capPeriod].
+	CapPeriod string `json:"capPeriod,omitempty"`
 
 	control.Timing
 }
@@ -173,6 +175,10 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)
 		out.Triggers, out.Timing = review.Triggers, review.Timing
+		out.CapPeriod, err = con.plannedCapPeriod(ctx, plan, review.Definitions, drafts[0].Audience)
+		if err != nil {
+			return "", nil, err
+		}
 	}
 	switch {
 	case len(plan.Definitions.Added) > 0:

@@ -349,6 +349,8 @@ type figures struct {
 	CompleteRevision uint64 `json:"completeRevision,omitempty"`
 	// LacksTiming is set while the installation's level refuses dates and hours.
 	LacksTiming bool `json:"lacksTiming,omitempty"`
+	// LacksModels is set while it refuses models.
+	LacksModels bool `json:"lacksModels,omitempty"`
 }
 
 // peopleWindow is the period that a node's count of active users covers.
@@ -361,6 +363,7 @@ func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figur
 		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected - ignored, Seen: s.Total.Messages,
 		Change: s.Change, CompleteRevision: s.CompleteRevision,
 		LacksTiming: s.Level != 0 && !level.Level(s.Level).HasTiming(),
+		LacksModels: s.Level != 0 && !level.Level(s.Level).HasModels(),
 	}
 	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {
 		f.PeopleSince = h.At

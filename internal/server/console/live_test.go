@@ -26,3 +26,12 @@ func TestPagesLackTimingOnlyAtAKnownOlderLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesLackModelsOnlyAtAKnownOlderLevel(t *testing.T) {
+	t.Parallel()
+	for at, want := range map[int]bool{0: false, 23: true, 24: false} {
+		if got := figuresOf(&node.ClusterStatus{Level: at}, time.Now(), time.Hour).LacksModels; got != want {
+			t.Errorf("at level %d, LacksModels = %v, want %v", at, got, want)
+		}
+	}
+}

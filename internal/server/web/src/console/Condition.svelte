@@ -2,7 +2,7 @@
   import Condition from './Condition.svelte'
   import type { Explained } from './person'
   import { due } from './timing/due'
-  import { needed, plainly, span, value, when } from './words'
+  import { count, found, needed, plainly, span, when } from './words'
 
   /** One condition, with what was observed, and those that it joins. */
   let { of: x, now }: { of: Explained; now: number } = $props()
@@ -12,7 +12,8 @@
   const groups: Record<string, string> = { all: 'all of these', any: 'any of these', none: 'none of these', not: 'not this' }
   const joined = $derived((x.of?.length ?? 0) > 0)
   const title = $derived(x.group === 'at_least' ? `at least ${x.needs.split(' ')[0]} of these` : (groups[x.group ?? ''] ?? plainly(x.condition)))
-  const seen = $derived(value(x.observed).replace(/^(\d+)\+$/, '$1 or more'))
+  const ofModel = $derived(x.condition.startsWith('model '))
+  const seen = $derived(ofModel && typeof x.observed === 'number' ? count(x.observed, 'matching row') : found(x.observed).replace(/^(\d+)\+$/, '$1 or more'))
   const counted = $derived((x.events ?? []).slice(-times).map((e) => when(e.occurred, now)))
 </script>
 
@@ -24,7 +25,7 @@
       <p class="quiet">unknown, because {x.unknown}</p>
     {:else if !joined}
       <p class="quiet">
-        Found: {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs && needed(x.needs) !== seen}. Looking for: {needed(x.needs)}{/if}{#if x.missing}{' '}(<b>{x.missing}</b>){/if}.{#if x.unwanted}{' '}The rule excludes this.{/if}
+        Found: {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs && needed(x.needs) !== seen}. Looking for: {needed(x.needs)}{/if}{#if x.missing && !ofModel}{' '}(<b>{x.missing}</b>){/if}.{#if x.unwanted}{' '}The rule excludes this.{/if}
       </p>
     {/if}
     {#if x.inexact}<p class="quiet"><b>Inexact:</b> some events may be missing from this result.</p>{/if}

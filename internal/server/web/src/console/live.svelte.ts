@@ -97,6 +97,7 @@ export interface Figures {
   change?: Schemas['ChangeProgress']
   completeRevision?: number
   lacksTiming?: boolean
+  lacksModels?: boolean
 }
 
 export interface Happening {
@@ -130,6 +131,7 @@ class Live {
   now = $state(Date.now())
   figures = $state.raw<Figures>()
   readonly hasTiming = $derived(!this.figures?.lacksTiming) // the level allows dates and hours
+  readonly hasModels = $derived(!this.figures?.lacksModels)
   behind = $state(false) // more and more events wait
   rows = $state.raw<Row[]>() // undefined until they are known
   turn = $state(0) // counts the changes of any size

@@ -1046,6 +1046,66 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/models": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the models with their columns, size and last load
+         * @description Their documents are at `/v1/definitions/model:NAME`. On NATS, this query is `usher.admin.models`.
+         */
+        get: operations["ask-models"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/models/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the values of a model's columns, and how many recent events find no row
+         * @description On NATS, this query is `usher.admin.model`.
+         */
+        get: operations["ask-model"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/models/{name}/rows/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get one current row of a model
+         * @description On NATS, this query is `usher.admin.model-row`.
+         */
+        get: operations["ask-model-row"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/page": {
         parameters: {
             query?: never;
@@ -1880,6 +1940,8 @@ export interface components {
             /** @description A definition's key, or KIND/NAME of a resource. */
             key: string;
             kind: string;
+            /** @description The columns, size and last load of a model. */
+            model?: components["schemas"]["ModelsStatus"];
             /** @description The display name. */
             name?: string;
             /** @description The dates of an audience, within those of the one that it follows. */
@@ -2490,7 +2552,7 @@ export interface components {
             /** @description An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME. */
             key: string;
             /** @enum {string} */
-            kind: "audience" | "attribute" | "entity" | "cap" | "consent";
+            kind: "audience" | "attribute" | "entity" | "cap" | "consent" | "model";
             /** @description The display name. */
             name?: string;
             /** @description The dates of an audience, within those of the one that it follows. */
@@ -2698,9 +2760,27 @@ export interface components {
              */
             untried: number;
         };
+        DestinationRowsWait: {
+            /** @description How to end the wait, in words. */
+            advice: string;
+            /** @description The columns that the trigger reads, and that none of the model's loads has brought. */
+            columns?: string[];
+            model: string;
+            /** @description The cause in words. Do not match it. */
+            reason: string;
+            /**
+             * Format: date-time
+             * @description Set if it waits because the sync is stale.
+             */
+            staleSince?: string;
+            /** @description The sync that loads the model. Absent if none does. */
+            sync?: string;
+        };
         DestinationStatus: {
             /** @description Absent for all audiences. */
             audience?: string;
+            /** @description Set while a stored trigger sends nothing until a sync has loaded a model. */
+            awaits?: components["schemas"]["DestinationRowsWait"];
             /** @description The channel that it sends through. */
             channel?: string;
             /** @description Its channel is paused. */
@@ -3931,6 +4011,87 @@ export interface components {
                 [key: string]: unknown;
             };
         };
+        ModelDetail: {
+            /**
+             * Format: int64
+             * @description The size of the ids and the rows.
+             */
+            bytes: number;
+            /** @description All that loads have brought, also those that no row has any more. */
+            columns: string[];
+            /** @description The paths at which events name a row. */
+            ids: string[];
+            /**
+             * Format: date-time
+             * @description When a load last changed the rows. Absent before the first.
+             */
+            loadedAt?: string;
+            /** @description For each id path that recent events have. It may be a minute old. */
+            matches: components["schemas"]["ModelsIDMatch"][];
+            name: string;
+            /** @description The values of each column. */
+            properties: components["schemas"]["JournalProperty"][];
+            /** Format: int64 */
+            rows: number;
+            /**
+             * Format: int64
+             * @description The rows on which properties is based.
+             */
+            sampled: number;
+            /** @description The stored sync that loads it. */
+            sync?: string;
+        };
+        ModelsIDMatch: {
+            /** @description The names of those events, the most frequent first. */
+            eventNames: string[];
+            /**
+             * Format: int64
+             * @description The sampled events that have an id there.
+             */
+            events: number;
+            /** @description An id that finds no row. */
+            example?: string;
+            path: string;
+            /** @description The id of a row: one that resembles the example, if there is one. */
+            rowExample?: string;
+            /**
+             * Format: int64
+             * @description Those of them with an id that finds no row.
+             */
+            unmatched: number;
+        };
+        ModelsList: {
+            models: components["schemas"]["ModelsStatus"][];
+        };
+        ModelsRow: {
+            id: string;
+            model: string;
+            /** @description Its cells by column. An empty cell is absent. */
+            row: {
+                [key: string]: unknown;
+            };
+        };
+        ModelsStatus: {
+            /**
+             * Format: int64
+             * @description The size of the ids and the rows.
+             */
+            bytes: number;
+            /** @description All that loads have brought, also those that no row has any more. */
+            columns: string[];
+            /** @description The paths at which events name a row. */
+            ids: string[];
+            /**
+             * Format: date-time
+             * @description When a load last changed the rows. Absent before the first.
+             */
+            loadedAt?: string;
+            name: string;
+            /** Format: int64 */
+            rows: number;
+            /** @description The stored sync that loads it. */
+            sync?: string;
+        };
         OutboundPreview: {
             body: string;
             headers: {
@@ -4075,6 +4236,7 @@ export interface components {
             nanoseconds: number;
             /** Format: int64 */
             people: number;
+            unloaded?: components["schemas"]["RecordedUnloaded"][];
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
         };
@@ -4116,6 +4278,7 @@ export interface components {
                 number,
                 number
             ][];
+            unloaded?: components["schemas"]["RecordedUnloaded"][];
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
         };
@@ -4210,6 +4373,11 @@ export interface components {
             reason: string;
             /** Format: int64 */
             users: number;
+        };
+        RecordedUnloaded: {
+            audience: string;
+            columns?: string[];
+            model: string;
         };
         Resource: {
             by?: string;
@@ -4512,8 +4680,12 @@ export interface components {
              * @description Updates that fire no trigger: those of a first run, a new column, an edit or a resend.
              */
             imported?: number;
+            /** @description The run was held for a change that would fire many triggers, so announce applies. */
+            massChange?: boolean;
             /** @enum {string} */
             mode: "full" | "incremental";
+            /** @description The model that the run loads. The counts are then of its rows. */
+            model?: string;
             node: string;
             /**
              * Format: int64
@@ -4522,12 +4694,12 @@ export interface components {
             orphans: number;
             /**
              * Format: int64
-             * @description Users with a row in the main table.
+             * @description Users with a row in the main table, or the usable rows of a model.
              */
             people: number;
             /**
              * Format: int64
-             * @description Users whose traits were unset because their row is gone.
+             * @description Users whose traits were unset because their row is gone, or the rows that a model lost.
              */
             removed: number;
             /**
@@ -4537,6 +4709,11 @@ export interface components {
             rows: number;
             /** Format: double */
             seconds: number;
+            /**
+             * @description Why none of the model's changes fires a trigger.
+             * @enum {string}
+             */
+            silent?: "first" | "restored" | "requested" | "resumed" | "edited" | "columns";
             /** Format: date-time */
             started: string;
             /**
@@ -4546,12 +4723,14 @@ export interface components {
             unchanged: number;
             /** Format: int64 */
             updated: number;
-            /** @description Columns that the definitions spell differently. */
+            /** @description Columns that the definitions spell differently or misread. For a model, also its first bad rows. */
             warning?: string;
         };
         SyncsRunOptions: {
-            /** @description Proceed although a table lost a column or most of its rows. */
+            /** @description Proceed although a table lost a column or most of its rows, or a model's load is held. A model's run then fires no trigger. */
             accept?: boolean;
+            /** @description With accept, for a model: let the held change fire triggers. */
+            announce?: boolean;
             /** @description Read all rows although the sync has a cursor. */
             full?: boolean;
             /** @description Send unchanged values too, which overwrites newer ones. It fires no trigger. */
@@ -4579,6 +4758,8 @@ export interface components {
              * @description When the last successful run ended.
              */
             lastSuccess?: string;
+            /** @description The model that it loads. */
+            model?: string;
             name: string;
             /** Format: date-time */
             nextRun?: string;
@@ -10216,6 +10397,261 @@ export interface operations {
             };
             /** @description Unsupported Media Type */
             415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-models": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ModelsList"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-model": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ModelDetail"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-model-row": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                /** @description The model. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ModelsRow"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
                 headers: {
                     [name: string]: unknown;
                 };

@@ -98,13 +98,25 @@ export function value(v: unknown): string {
   return typeof v === 'string' ? v : JSON.stringify(v)
 }
 
+/** What a condition has found. A formula's variables and a list's rows are spelled out, in place of their JSON. */
+export function found(v: unknown): string {
+  const isObject = (x: unknown): x is object => typeof x === 'object' && x !== null && !Array.isArray(x)
+  const isRows = (x: unknown): x is object[] => Array.isArray(x) && x.length > 0 && x.every(isObject)
+  const row = (r: object): string => `(${Object.entries(r).map(([name, cell]) => `${name} ${value(cell)}`).join(', ')})`
+  if (isRows(v)) return v.map(row).join(', ')
+  return isObject(v) && Object.values(v).some(isRows) ? Object.entries(v).map(([name, x]) => `${name}: ${found(x)}`).join('; ') : value(v)
+}
+
 const units: Record<string, string> = { d: 'd', h: 'h', m: 'min', s: 's', ms: 'ms' }
 
 /** A condition as the node names it, such as "event Product Added where price >= 100 within 2m", in plainer words. */
 export function plainly(condition: string): string {
   return condition
+    .replace(/^formula current_products != null && viewed_prices .*/s, 'a viewed product costs less now')
+    .replace(/^formula current_products != null && cart_quantities .*/s, 'a product in the cart can be bought')
+    .replace(/^model (\S+) by /, '$1, identified by ')
     .replace(/^sequence /, '')
-    .replace(/(^|\b(?:since|then|of|no|not|held|sequence) )(event|trait) (?=\S)/g, '$1')
+    .replace(/(^|\b(?:since|then|of|no|not|held|sequence|identified by) )(event|trait) (?=\S)/g, '$1')
     .replace(/\b(within|for|last) ((?:\d+(?:ms|[dhms]))+)(?=$| |,)/g, (_, word: string, long: string) => `${word} ${long.replace(/(\d+)(ms|[dhms])/g, (_, n: string, unit: string) => `${n} ${units[unit]} `).trim()}`)
     .replace(/ within lifetime/g, ' at any time')
     .replace(/ (>=|<=|>|<|!=|=) (?=\S)/g, (_, sign: string) => ` ${signs[sign]} `)

@@ -15,9 +15,10 @@
   import { inWords } from '../rule/findings'
   import { Draft } from '../rule/draft.svelte'
   import HistoryNote from '../rule/HistoryNote.svelte'
-  import { set } from '../rule/text'
+  import { plain, read, set } from '../rule/text'
   import Versions from '../rule/Versions.svelte'
   import { who } from '../who.svelte'
+  import { found } from '../words'
 
   /** Creates an attribute, an entity or a cap, or edits the one with a name. `form` replaces the sentence. */
   let { kind, name, form }: { kind: 'attribute' | 'entity' | 'cap'; name: string; form?: Snippet<[Draft]> } = $props()
@@ -115,7 +116,9 @@
         'GET',
         `profiles/${encodeURIComponent(keyOf(user.trim()))}`,
       )
-      lookedUp = JSON.stringify(profile.attributes?.[name]) ?? 'No value.'
+      const value = profile.attributes?.[name]
+      const listsRows = value !== undefined && plain(read(draft.stored.yaml), ['value', 'model']) !== undefined
+      lookedUp = listsRows ? found(value) : (JSON.stringify(value) ?? 'No value.')
       if (profile.inexact?.includes(name)) lookedUp += ' (inexact: some events may be missing)'
     } catch (error) {
       lookedUp = (error as Error).message

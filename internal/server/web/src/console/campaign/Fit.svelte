@@ -1,6 +1,8 @@
 <script lang="ts">
   import SelectField from '../manage/SelectField.svelte'
   import { listed } from '../rule/sentence'
+  import { obstacle } from './obstacle'
+  import ProductFit from './ProductFit.svelte'
   import { firstNames, missing, orderId, type Role, roles, type Site, type Template } from './templates'
 
   /** Describes a template, and lets the user say which of the site's events it reads. */
@@ -10,6 +12,7 @@
   const all = $derived([...template.needs, ...uses.map(([role]) => role)])
   const fitted = $derived(all.filter((role) => site.sends(role)).map((role) => site.events[role]))
   const lacking = $derived(missing(template, site))
+  const blocked = $derived(obstacle(template, site))
   const doubts = $derived(uses.filter(([role, result]) => result && !site.sends(role) && !site.chosen[role]))
   const definition = $derived(template.definition(site, ''))
   const guessesName = $derived(Object.hasOwn(definition.carry ?? {}, 'first_name') && !site.trait(firstNames))
@@ -29,7 +32,7 @@
   // It stays open after a choice, because the user may have further ones to make.
   let open = $state(false)
   $effect(() => {
-    if (lacking.length || lacksOrderId) open = true
+    if (lacking.length || lacksOrderId || blocked) open = true
   })
 
   function options(role: Role): [string, string][] {
@@ -45,7 +48,9 @@
       An order under another user ID does not cancel the message, even with the same address. Give each customer one ID.
     </p>
   {/if}
-  {#if lacking.length}
+  {#if blocked}
+    <p class="warning">{blocked}</p>
+  {:else if lacking.length}
     <p class="warning">{misfit}</p>
   {:else if lacksOrderId}
     <p class="warning">
@@ -64,7 +69,9 @@
     {#each template.unusable?.(site) ?? [] as sentence (sentence)}<p class="warning">{sentence}</p>{/each}
   {/if}
   <details bind:open>
-    <summary>Your site’s events: {fitted.join(', ') || 'none that fit'}</summary>
+    <summary>
+      Your site’s events{template.products ? ' and products' : ''}: {fitted.join(', ') || 'none that fit'}
+    </summary>
     <div class="fields">
       {#each all as role (role)}
         <SelectField
@@ -73,6 +80,7 @@
           options={options(role)}
         />
       {/each}
+      {#if template.products}<ProductFit use={template.products} {site} {refit} />{/if}
       {#if declaresOrders}
         <SelectField
           label="Order ID"

@@ -21,6 +21,7 @@
       listAll<Status>('destinations', 'destinations'),
       sampledTraits(AbortSignal.timeout(10_000)).catch(() => []), // the recent ones remain
       catalog.lookFurther(AbortSignal.timeout(10_000)).catch(() => {}), // the user then chooses the events
+      catalog.readModels(AbortSignal.timeout(10_000)),
     ])
 </script>
 

@@ -31,7 +31,9 @@
   import Fit from './Fit.svelte'
   import Followed from './Followed.svelte'
   import LaunchDates from './LaunchDates.svelte'
+  import { withNeededCap } from './limit'
   import Message from './Message.svelte'
+  import { obstacle } from './obstacle'
   import { definitionOf, loadAudience, loadStored, newFollower, Original } from './original.svelte'
   import { type Plan, planLaunch } from './plan'
   import { shortfalls } from './reach'
@@ -40,7 +42,7 @@
   import { type Cap, interrupts, overlap, people, required, startingEvents } from './schedule'
   import Schedule from './Schedule.svelte'
   import { hasEnded } from './state'
-  import { audienceText, hasAddress, onlyOnce, orderId, ownRule, Site, templates } from './templates'
+  import { audienceText, hasAddress, onlyOnce, orderId, ownRule, Site, type Template, templates } from './templates'
   import Templates from './Templates.svelte'
 
   /** Stores a new audience, its entity and a destination on a channel in one apply. `paused` names channels. */
@@ -64,14 +66,10 @@
 
   let rule = $state('') // a template's name, or an audience's key
   let site = $state.raw(
-    untrack(
-      () =>
-        new Site(
-          catalog.seen,
-          storedTraits,
-          entities.find((e) => e.entity === 'order'),
-        ),
-    ),
+    untrack(() => {
+      const orders = entities.find((e) => e.entity === 'order')
+      return new Site(catalog.seen, storedTraits, orders).withTables({ models: catalog.models })
+    }),
   )
   let draft = $state.raw(new Draft())
   let name = $state('')
@@ -80,6 +78,7 @@
   let suggested: Row[] = []
   let repeated = $state(0)
   let asking = $state(false)
+  let addedCap = $state(false)
   let mode = $state<Mode>('always')
   let dates = $state.raw<Dates>({})
   let ownCap: unknown // the cap that an announcement's has replaced
@@ -167,9 +166,14 @@
     return { entity: 'order', id: orderId(site) ?? 'order_id', events: [...events], owned: true, created_by: ordered }
   }
 
+  /** A template that lacks its model has no rule, so the form shows only what is missing. */
+  function textOfTemplate(chosen: Template, kept: Mapping = {}): string {
+    return obstacle(chosen, site) ? '' : audienceText({ ...chosen.definition(site, address), ...kept })
+  }
+
   function refit(next: Site) {
     site = next
-    draft.text = audienceText({ ...template!.definition(site, address), holdout: definition.holdout })
+    draft.text = textOfTemplate(template!, { holdout: definition.holdout })
     if (announces) draft.text = set(draft.text, ['max_entries'], onlyOnce)
   }
 
@@ -203,13 +207,14 @@
     catalog.entity = undefined
     draft = new Draft()
     repeated = 0
+    addedCap = false
     review.value = undefined
     name = template ? (fitted?.name ?? '') : `${announce ? 'Announcement' : 'Campaign'} for ${live.nameOf(chosen)}`
     const next = draft // the user may choose again while this one loads
     try {
       const followed = template ? {} : definitionOf((await loadStored(chosen)).yaml)
       if (next !== draft) return
-      next.text = audienceText(template ? template.definition(site, address) : newFollower(chosen, followed))
+      next.text = template ? textOfTemplate(template) : audienceText(newFollower(chosen, followed))
       if (followed.schedule) dates = without({ ...datesOf(followed) }, 'announce')
       if (announce || template?.announces || datesOf(followed).announce) chooseMode('announce')
     } catch (error) {
@@ -266,7 +271,15 @@
     return [...definitions(hours), ...newAttributes(rows), destinationText()].join('\n---\n')
   }
 
-  const check = async (signal?: AbortSignal) => planLaunch(key, documents(), documents(channel?.send_during), signal)
+  async function check(signal?: AbortSignal): Promise<Plan> {
+    const text = draft.text
+    const capped = await withNeededCap(text, signal)
+    if (capped !== text && draft.text === text) {
+      draft.text = capped
+      addedCap = true
+    }
+    return planLaunch(key, documents(), documents(channel?.send_during), signal)
+  }
 
   $effect(() => {
     void [name, datedText, $state.snapshot(rows)]
@@ -371,6 +384,11 @@
         <p class="warning">
           Your {entity.created_by} events lack that property, so nobody gets the message.
           {#if fitted}Choose the Order ID under “Your site’s events”.{/if}
+        </p>
+      {/if}
+      {#if addedCap}
+        <p class="notice">
+          The rule has got a frequency cap, because it reads a model, whose rows can change back and forth.
         </p>
       {/if}
       {#if unseen.length}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { listed } from '../rule/sentence'
+  import { obstacle } from './obstacle'
   import { missing, offered, roles, type Site } from './templates'
 
   /** Offers the templates, and says which of them the site's events do not fit. */
@@ -9,10 +10,12 @@
 <div role="group" aria-label="Templates">
   {#each offered(site) as template (template.name)}
     {@const lacking = missing(template, site).map((role) => roles[role][1].toLowerCase())}
+    {@const blocked = obstacle(template, site)}
     <button class="card" onclick={() => choose(template.name)}>
       <b>{template.name}</b>
       <span>{template.description}</span>
       {#if lacking.length}<span class="lacking">Found no event for {listed(lacking, 'or')}.</span>{/if}
+      {#if blocked}<span class="lacking">{blocked}</span>{/if}
     </button>
   {/each}
 </div>

@@ -177,6 +177,7 @@ function shortestGap(condition: unknown): number {
     const group = groups.find((key) => key in c)
     if (group) return shortestGap(c[group])
     if ('trait' in c || 'changed' in c || 'time' in c || 'bucket' in c) return Infinity
+    if ('model' in c) return shortestGap(c.id)
     if (c.sequence) return secondsOf(mappings(c.sequence).at(-1)?.for)
     if (c.held) return Math.max(secondsOf(c.for), shortestGap(c.held))
     // One event decides such a condition until it leaves the window.

@@ -14,7 +14,7 @@ export interface State {
   /** What happens to the people who become due. It is absent while the campaign runs. */
   meaning?: string
   paused?: boolean
-  /** It runs, but a gap delays some of its messages. */
+  /** It runs, but a gap or a model delays some of its messages. */
   holding?: boolean
 }
 
@@ -72,6 +72,16 @@ function stateOfHold({ reason, until, open, forwarder }: NonNullable<Status['hol
   return { label: 'Holding', tone: 'slow', meaning: sentences.join(' '), holding: true }
 }
 
+/** Says for which model a running trigger's entries wait. */
+function stateOfRowsWait({ reason, sync, columns }: NonNullable<Status['awaits']>, limit: string): State {
+  const sentences = [
+    `Messages wait because ${reason}. After ${limit}, they are skipped.`,
+    sync ? `See ${sync} under Sources.` : 'An administrator can add the model’s source under Sources.',
+  ]
+  if (columns?.length) sentences.push('Check the names of the columns in the rule too.')
+  return { label: 'Waiting for data', tone: 'slow', meaning: sentences.join(' '), holding: true }
+}
+
 const phases: Record<string, State> = {
   scheduled: { label: 'Scheduled', tone: '' },
   ended: { label: 'Ended', tone: '' },
@@ -119,6 +129,7 @@ function stateOfMessage(message: Status): State {
   if (message.channelPaused) return { ...paused, label: 'Paused with its channel', meaning: `${channel} ${waiting}` }
   if (rule === 'shadow') return { label: 'Shadow', tone: 'shadow', meaning: 'In shadow mode, nobody gets the message.' }
   if (message.starting || (message.state === 'running' && awaitsRule(message))) return { label: 'Starting', tone: '' }
+  if (message.awaits) return stateOfRowsWait(message.awaits, longestWait([message]))
   if (message.hold) return stateOfHold(message.hold)
   if (message.state === 'running') return stateOfDates(message.audience) ?? states.running
   const state = states[message.state]
@@ -146,6 +157,7 @@ const groupLagMax = 5
 /** Returns a destination's state. A group's `running` says that a node serves it, and not that a worker runs. */
 export function stateOfDestination(status: Status): State {
   if (status.channel) return stateOf([status])
+  if (status.awaits) return stateOfRowsWait(status.awaits, longestWait([status]))
   if (status.hold) return stateOfHold(status.hold)
   if (status.to !== 'workers' || status.state !== 'running') return states[status.state]
   if (status.workers && status.workers.waiting + status.workers.busy === 0) {

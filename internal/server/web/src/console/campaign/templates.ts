@@ -2,11 +2,21 @@
 
 import { stringify } from 'yaml'
 import type { Named } from '../catalog'
-import { cartContents, notInVisit, productsLeft } from '../rule/cart'
+import { type Cart, cartContents, notInVisit, productsLeft } from '../rule/cart'
 import { copies } from '../rule/copies'
 import type { Entity } from '../rule/entities'
+import { cheaperProducts, hasInCart, type Listed, productsInCart } from '../rule/prices'
 import { guess } from '../rule/recipes'
 import type { Mapping } from '../rule/text'
+import {
+  available,
+  lackOfProducts,
+  lackOfStock,
+  type Products,
+  productsOf,
+  type ProductUse,
+  type Tables,
+} from './products'
 
 /** What an event means to the templates: Segment's name for it, and a label. */
 export const roles = {
@@ -38,6 +48,7 @@ export class Site {
     readonly chosen: Partial<Record<Role, string>> = {},
     /** The property that the user chose as the ID of an order. */
     readonly chosenOrderId?: string,
+    readonly tables: Tables = { models: [] },
   ) {
     const guessed = Object.entries(roles).map(([role, [name]]) => [
       role,
@@ -60,11 +71,16 @@ export class Site {
   }
 
   with(role: Role, name: string): Site {
-    return new Site(this.seen, this.storedTraits, this.orders, { ...this.chosen, [role]: name }, this.chosenOrderId)
+    const chosen = { ...this.chosen, [role]: name }
+    return new Site(this.seen, this.storedTraits, this.orders, chosen, this.chosenOrderId, this.tables)
   }
 
   withOrderId(property: string): Site {
-    return new Site(this.seen, this.storedTraits, this.orders, this.chosen, property)
+    return new Site(this.seen, this.storedTraits, this.orders, this.chosen, property, this.tables)
+  }
+
+  withTables(tables: Tables): Site {
+    return new Site(this.seen, this.storedTraits, this.orders, this.chosen, this.chosenOrderId, tables)
   }
 
   /** Returns the properties of a role's event. */
@@ -100,6 +116,8 @@ export interface Template {
   needs: Role[]
   /** Its other events, each with the consequence if the site does not send it. */
   uses: Partial<Record<Role, string>>
+  /** It reads products from a model. */
+  products?: ProductUse
   /** Says which of the site's events it cannot use, and what follows. */
   unusable?: (site: Site) => string[]
   /** `address` is the channel's trait. */
@@ -123,33 +141,43 @@ export const hasAddress = (trait: string): Mapping => ({ trait, blank: false })
 const last = (property: string | undefined, of: string, where?: Mapping) =>
   property && { last: property, of, ...(where && { where }), within: '1d' }
 
-/** Returns a campaign that waits until a person has left the site, and whose goal is an order. */
-function afterVisit(site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping {
+/** Returns a campaign whose goal is an order. */
+function forOrders(site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping {
   const firstName = site.trait(firstNames)
   const carried = Object.entries({ first_name: firstName && { trait: firstName }, ...fields }).filter(([, v]) => v)
   return {
-    when: { all: [...conditions, notInVisit, hasAddress(address)] },
+    when: { all: [...conditions, hasAddress(address)] },
     ...settings,
     goal: { event: site.events.ordered, within: '7d', sum: site.property(totals, 'ordered') },
     carry: carried.length ? Object.fromEntries(carried) : undefined,
   }
 }
 
-const onceIn = (within: string): Mapping => ({ count: 1, within, new_entries_only: true })
+/** Returns such a campaign that waits until a person has left the site. */
+const afterVisit = (site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping =>
+  forOrders(site, address, [...conditions, notInVisit], settings, fields)
+
+export const onceIn = (within: string): Mapping => ({ count: 1, within, new_entries_only: true })
 export const onlyOnce: Mapping = { count: 1, per: 'lifetime', new_entries_only: true }
 
+function cartOf(site: Site, id: string | undefined): Cart {
+  const { added, removed, ordered } = site.events
+  return { added, removed, ordered, id, quantity: site.property(['quantity', 'qty'], 'added', 'removed') }
+}
+
+/** Returns a reminder of a cart, with further conditions and the value of its contents. */
+function cartReminder(site: Site, address: string, cart: Cart, conditions: Mapping[], contents: unknown): Mapping {
+  const { removed, checkout, ordered } = site.events
+  const noCheckout = { event: checkout, count: 0, since: [ordered, removed], within: '2d' }
+  const settings = { hold_for: '1h', max_entries: onceIn('7d') }
+  return afterVisit(site, address, [productsLeft(cart, '1d'), ...conditions, noCheckout], settings, { cart: contents })
+}
+
 function abandonedCart(site: Site, address: string): Mapping {
-  const { added, removed, checkout, ordered } = site.events
   const id = site.property(productIds, 'added', 'removed')
-  const cart = { added, removed, ordered, id, quantity: site.property(['quantity', 'qty'], 'added', 'removed') }
+  const cart = cartOf(site, id)
   const details = { name: site.property(productNames, 'added'), price: site.property(prices, 'added') }
-  return afterVisit(
-    site,
-    address,
-    [productsLeft(cart, '1d'), { event: checkout, count: 0, since: [ordered, removed], within: '2d' }],
-    { hold_for: '1h', max_entries: onceIn('7d') },
-    { cart: id && cartContents({ ...cart, id }, details) },
-  )
+  return cartReminder(site, address, cart, [], id && cartContents({ ...cart, id }, details))
 }
 
 function abandonedCheckout(site: Site, address: string): Mapping {
@@ -279,6 +307,62 @@ const unusableForPrices = (site: Site): string[] =>
     ? []
     : [`${site.events.viewed} has no property price, so people who saw only the new price get the message too.`]
 
+/** Returns the current rows of the products that some events name, if they pass a filter. */
+function listed({ model, id, key, columns }: Products, events: Mapping, where: Mapping): Listed {
+  const filter = Object.keys(where).length ? { where } : {}
+  return { rows: { model: model.name, id: { last: id, ...events }, ...filter }, key, columns }
+}
+
+const inCart: ProductUse = { roles: ['added', 'removed'] }
+
+function currentCart(site: Site, address: string): Mapping {
+  const products = productsOf(site, inCart.roles)
+  const cart = cartOf(site, products.id)
+  const added = (within: string): Listed =>
+    listed(products, { of: cart.added, since: cart.ordered, keep: 50, within }, available(products))
+  const buyable = hasInCart(added('1d'), productsLeft(cart, '1d'))
+  return cartReminder(site, address, cart, [buyable], productsInCart(added('14d'), productsLeft(cart, '14d')))
+}
+
+/**
+ * How long a view counts, and also the period of the cap. A cap only postpones an entry, so with a shorter period, the
+ * same view would cause another message.
+ */
+const viewWindow = '30d'
+
+const viewsOf = (site: Site): Mapping => ({ of: site.events.viewed, since: site.events.ordered, within: viewWindow })
+
+function backInStock(site: Site, address: string): Mapping {
+  const products = productsOf(site, ['viewed'])
+  const { column, soldOut } = products.stock ?? { column: 'in_stock', soldOut: false }
+  const views = { ...viewsOf(site), where: { [`${products.id}.${column}`]: soldOut }, keep: 20 }
+  const { rows, columns } = listed(products, views, available(products))
+  return forOrders(site, address, [rows], { max_entries: onceIn(viewWindow) }, { products: { ...rows, columns } })
+}
+
+function anyPriceDrop(site: Site, address: string): Mapping {
+  const products = productsOf(site, ['viewed'])
+  const price = products.price?.name ?? 'price'
+  // Text such as "on request" is no price, and neither is 0.
+  const isPrice = { gt: 0 }
+  const seenPrice = `${products.id}.${price}`
+  const current = listed(products, { ...viewsOf(site), keep: 20 }, { [price]: isPrice, ...available(products) })
+  const viewed = {
+    min: seenPrice,
+    of: site.events.viewed,
+    where: { [seenPrice]: isPrice },
+    per: products.id,
+    within: viewWindow,
+  }
+  const { condition, value } = cheaperProducts(current, price, viewed, 10)
+  return forOrders(site, address, [condition], { max_entries: onceIn(viewWindow) }, { products: value })
+}
+
+function unusableStock(site: Site): string[] {
+  const reason = lackOfStock(productsOf(site, []))
+  return reason ? [`${reason} So the message can include products that are sold out.`] : []
+}
+
 const emptied = 'people who empty their cart get the message too'
 
 export const templates: Template[] = [
@@ -319,6 +403,38 @@ export const templates: Template[] = [
     unusable: unusableForPrices,
     endsWithOrder: true,
     definition: priceDrop,
+  },
+  {
+    name: 'Cart with current prices',
+    description: 'Reminds people of their cart, with today’s names and prices, and without what is sold out.',
+    note: 'Launch it in place of Abandoned cart, or people get both. Those who reached the checkout get nothing.',
+    needs: ['added', 'ordered'],
+    uses: { removed: emptied, checkout: 'people who reach the checkout get this message too' },
+    products: inCart,
+    unusable: unusableStock,
+    endsWithOrder: true,
+    definition: currentCart,
+  },
+  {
+    name: 'Back in stock',
+    description: 'Tells people who viewed a sold-out product that it is available again.',
+    note: 'A person gets one message in 30 days, even if further products come back.',
+    needs: ['viewed', 'ordered'],
+    uses: {},
+    products: { roles: ['viewed'], needs: 'stock' },
+    endsWithOrder: true,
+    definition: backInStock,
+  },
+  {
+    name: 'Viewed product is cheaper',
+    description: 'Tells people whenever any product that they viewed costs less than they saw.',
+    note: 'It knows the prices that people saw from the launch on. For earlier views, it takes today’s price.',
+    needs: ['viewed', 'ordered'],
+    uses: {},
+    products: { roles: ['viewed'], needs: 'price' },
+    unusable: unusableStock,
+    endsWithOrder: true,
+    definition: anyPriceDrop,
   },
   {
     name: 'Welcome',
@@ -373,9 +489,12 @@ export const ownRule: Template = {
 export const missing = (template: Template, site: Site): Role[] =>
   template.needs.filter((role) => !site.sends(role) && !site.usesPagesFor(role))
 
+const lacksProducts = ({ products }: Template, site: Site): boolean =>
+  !!products && lackOfProducts(site, products) !== ''
+
 /** Returns the templates that fit a site, then the empty rule, then the others. */
 export function offered(site: Site): Template[] {
-  const fitting = templates.filter((template) => !missing(template, site).length)
+  const fitting = templates.filter((template) => !missing(template, site).length && !lacksProducts(template, site))
   return [...fitting, ownRule, ...templates.filter((template) => !fitting.includes(template))]
 }
 

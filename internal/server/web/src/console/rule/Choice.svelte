@@ -5,12 +5,14 @@
   import { nouns } from '../nouns'
   import { count } from '../words'
   import { byName, catalog, type Properties, rowFields } from './catalog.svelte'
+  import Columns from './Columns.svelte'
   import { acceptsFilter, addFilter } from './comparison'
   import { viewedField, views } from './device'
   import type { Draft } from './draft.svelte'
   import FieldName from './FieldName.svelte'
   import Names from './Names.svelte'
   import Often from './Often.svelte'
+  import { dropOf, setDrop } from './prices'
   import Property from './Property.svelte'
   import { aggregates, filterKey, keyIn, type Slot, users } from './sentence'
   import { periods } from './settings'
@@ -35,6 +37,7 @@
     names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
     duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', user: 'Known or anonymous', more: 'Options',
     factor: 'Quantity', aggregate: 'Calculation', period: 'Period', number: 'Number', field: 'Field name', hours: 'Hours', dates: 'Dates', view: 'Site or app',
+    columns: 'Columns', drop: 'Price drop',
   }
 
   const ranges: Record<string, { label: string; min: number; max?: number; step: number }> = {
@@ -47,12 +50,15 @@
   function seenOf(c: Record<string, unknown>): Seen[] {
     const inner = c.of ?? c.absent
     if (isMapping(inner)) return seenOf(inner)
-    for (const call of ['event', 'page', 'screen']) if (call in c) return catalog.propertiesOf(call, [c[call]].flat()[0])
-    return catalog.propertiesOf('event', [inner].flat()[0])
+    for (const call of ['event', 'page', 'screen']) if (call in c) return catalog.pathsOf(call, [c[call]].flat()[0])
+    return catalog.pathsOf('event', [inner].flat()[0])
   }
+
+  const columns = $derived(catalog.models.find((m) => m.name === condition.model)?.properties ?? [])
 
   /** The properties that can be chosen here, with what was seen of them. */
   const properties = $derived.by((): Properties => {
+    if ('model' in condition) return byName(columns)
     if ('changed' in condition) return catalog.traits
     if (!('trait' in condition)) return byName(seenOf(condition))
     return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
@@ -162,6 +168,18 @@
       }}
     >
       <label>{label} <input type="number" required {...range} {value} oninput={(e) => e.currentTarget.validity.valid && put([...slot.path, slot.key], e.currentTarget.valueAsNumber)} /></label>
+      <button class="button">Done</button>
+    </form>
+  {:else if slot.kind === 'columns'}
+    <Columns {columns} chosen={[value].flat().map(String)} put={(to) => put([...slot.path, 'columns'], to)} done={() => done(true)} />
+  {:else if slot.kind === 'drop'}
+    <form
+      onsubmit={(e) => {
+        e.preventDefault()
+        done()
+      }}
+    >
+      <label>Percent <input type="number" required min="1" max="99" value={dropOf(condition)} oninput={(e) => e.currentTarget.validity.valid && draft.edit((t) => setDrop(t, slot.path, e.currentTarget.valueAsNumber))} /></label>
       <button class="button">Done</button>
     </form>
   {:else if slot.kind === 'field'}

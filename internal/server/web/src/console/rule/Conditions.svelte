@@ -1,11 +1,13 @@
 <script lang="ts">
+  import { catalog } from './catalog.svelte'
   import { findConditions } from './chips'
+  import { rowConditions } from './models'
 
   /** The menu of conditions, in groups. Enter takes the first that the search finds. */
   let { scope, add }: { scope: string; add: (condition: unknown) => void } = $props()
 
   let typed = $state('')
-  const groups = $derived(findConditions(scope, typed))
+  const groups = $derived(findConditions(scope, typed, rowConditions(catalog.models, catalog.names('trait'))))
 
   function takeFirst(e: SubmitEvent) {
     e.preventDefault()

@@ -1,8 +1,9 @@
 <script lang="ts">
-  import { type Snippet, untrack } from 'svelte'
+  import { onMount, type Snippet, untrack } from 'svelte'
   import { ask } from '../ask'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
+  import { catalog } from './catalog.svelte'
   import type { Draft } from './draft.svelte'
   import Sentence from './Sentence.svelte'
   import Yaml from './Yaml.svelte'
@@ -15,6 +16,10 @@
   async function loadWords() {
     if (!words?.length) words = await ask<[string, string][]>('console/words').catch(() => [])
   }
+
+  onMount(() => {
+    if (!children) void catalog.readModels()
+  })
 
   $effect(() => {
     if (live.lost === undefined) void untrack(loadWords)

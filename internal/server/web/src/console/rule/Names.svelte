@@ -22,6 +22,8 @@
   const unseen = $derived(text !== '' && !catalog.of(call, text))
   const options = $derived([...found.map(([name]) => name), ...(unseen ? [text] : [])])
   const properties = $derived(catalog.of(call, options[marked])?.properties)
+  const markedEvent = $derived(catalog.of(call, options[marked]))
+  const columns = $derived(markedEvent ? catalog.columnsOf(markedEvent) : [])
 
   const spelled = (name: string) => spellings.get(name)?.map((s) => s.name!) ?? [name]
   const total = (name: string) => (spellings.get(name) ?? []).reduce((sum, s) => sum + s.count, 0)
@@ -72,7 +74,7 @@
     {#if where && properties?.length}
       <div class="properties">
         <p class="quiet">Filter by property</p>
-        {#each properties.slice(0, 6) as p (p.name)}
+        {#each [...properties.slice(0, 6), ...columns.slice(0, 4)] as p (p.name)}
           <button class="option" onclick={() => where(p.name)}><code>{p.name}</code> <span class="quiet one-line">{values(p)}</span></button>
         {/each}
       </div>

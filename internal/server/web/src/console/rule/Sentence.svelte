@@ -12,6 +12,7 @@
   import FieldName from './FieldName.svelte'
   import { nearestPath } from './findings'
   import Findings from './Findings.svelte'
+  import { rowValues } from './models'
   import { factorsOf, isFactor, product } from './product'
   import { compareWithRecorded, type RecordedFinding } from './recorded'
   import Scope from './Scope.svelte'
@@ -35,6 +36,7 @@
   const share = $derived(draft.forecast ? draft.forecast.of / draft.forecast.done : 1)
   const yamlOnly = $derived(unshown(draft.doc))
   const conditions = $derived(conditionChips(draft.scope))
+  const ofModels = $derived(rowValues(catalog.models, catalog.names('trait')))
   const unset = $derived(settingChips(draft.scope).filter(([, key]) => !omit.includes(key) && !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
   const places = $derived([...last.lines, ...last.rest].map((line) => line.path))
 
@@ -104,7 +106,7 @@
   }
 
   function carry(name: string, kind: string) {
-    const value = carriedValue(name, kind)
+    const value = ofModels[kind] ?? carriedValue(name, kind)
     const none = Object.keys(mappingAt(['carry'])).length === 0
     draft.edit((t) => (none ? set(t, ['carry'], { [name]: value }) : set(t, ['carry', name], value)))
     choose(['carry', name])
@@ -209,7 +211,7 @@
         {#each optionsOf(line) as [text, act] (text)}<button class="option" onclick={act}>{text}</button>{/each}
         {#if membersOf(line)}<button class="option" onclick={() => close('new member')}>Add to this group</button>{/if}
         {#if line.order !== undefined}<button class="option" onclick={() => addOr(line)}>Add an OR condition</button>{/if}
-        <button class="option" onclick={() => takeAway(line)}>Remove</button>
+        {#if !line.required}<button class="option" onclick={() => takeAway(line)}>Remove</button>{/if}
       </Choice>{/if}</span
   >
 {/snippet}
@@ -248,7 +250,7 @@
       {#if isOpen(line.path, `new ${filters}`)}<Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: filters, filters }} done={close} />{/if}
     {/each}
     {#if isOpen(line.path, 'new member')}{@render conditionMenu((condition) => addTo(membersOf(line)!, condition))}{/if}
-    {@render more(line)}
+    {#if !line.required || line.may.length}{@render more(line)}{/if}
     <Findings {draft} findings={findingsOf(line)} />
   </div>
 {/snippet}
@@ -272,7 +274,7 @@
       <span class="join" aria-hidden="true">{empty ? '' : 'and'}</span>
       <div>
         {#if draft.isAttribute}
-          {#each Object.entries(valueChips) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
+          {#each Object.entries({ ...valueChips, ...ofModels }) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
         {:else}
           {#each empty ? first : [] as text (text)}<button class="chip" onclick={() => add(conditions[text])}>{text}</button>{/each}
           <span class="place"
@@ -286,7 +288,7 @@
   <div class:settings={!draft.isAttribute}>
     <ul>
       {#each last.rest as line (id(line.path))}
-        <li><span class="join"></span>{@render content(line)}</li>
+        <li class:within={line.depth > 0} style:margin-left="{line.depth * 30}px"><span class="join"></span>{@render content(line)}</li>
       {/each}
     </ul>
     {#if readable && !empty && !draft.isAttribute}
@@ -297,7 +299,7 @@
           <span class="place"
             ><button class="chip" data-slot="carry new" aria-expanded={isOpen(['carry'], 'new')} onclick={() => toggle(['carry'], 'new')}>carry data</button>{#if isOpen(['carry'], 'new')}
               <Choice {draft} slot={{ kind: 'field', text: '', path: ['carry'], key: '' }} done={close}>
-                <FieldName name="" taken={Object.keys(mappingAt(['carry']))} actions={Object.keys(valueChips)} submit={carry} />
+                <FieldName name="" taken={Object.keys(mappingAt(['carry']))} actions={Object.keys({ ...valueChips, ...ofModels })} submit={carry} />
               </Choice>{/if}</span
           >
         </div>

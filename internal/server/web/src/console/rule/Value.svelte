@@ -2,12 +2,13 @@
   import { onMount } from 'svelte'
   import type { Property } from '../catalog'
   import { number } from '../words'
-  import { type Properties, values } from './catalog.svelte'
+  import { catalog, type Properties, values } from './catalog.svelte'
   import { addFilter, advisable, comparesText, formatOperand, forVersions, isEditable, isNumeric, isTypable, needsYaml, operatorsFor, operatorsOf, parseOperand, setBeside, setOperator, subjectOf, suggestions, takesDay, takesDuration, takesList, testsPresence } from './comparison'
   import { dayOf, dayOperand, isDated } from './dates'
   import { viewedField } from './device'
   import type { Draft } from './draft.svelte'
   import Duration from './Duration.svelte'
+  import { isColumn, setColumnOperator } from './models'
   import Picker from './Picker.svelte'
   import { compared, filterKey, operators, presence, type Slot } from './sentence'
   import Sides from './Sides.svelte'
@@ -28,6 +29,8 @@
   const given = $derived(operatorsOf(plain(draft.doc, path)))
   const yamlOnly = $derived(needsYaml(plain(draft.doc, path)))
   const property = $derived(slot.property ?? String(condition[subjectOf(condition) ?? ''] ?? ''))
+  const ofEvent = $derived(slot.filters === 'where' ? !('model' in condition) : 'first' in condition || 'last' in condition)
+  const ofColumn = $derived(ofEvent && isColumn(catalog.models, property))
   let stored = $state.raw<Property>()
   let loading = $state(false)
   const seen = $derived(properties.get(property) ?? stored)
@@ -52,7 +55,7 @@
   const middle = (i: number) => seen!.least! + ((i + 0.5) * (seen!.most! - seen!.least!)) / seen!.spread!.length
   /** How the property's numbers lay lately, of 100. */
   const lay = $derived.by((): [number, number][] => {
-    if (seen?.kind !== 'number') return []
+    if (seen?.kind !== 'number' || ofColumn || 'model' in condition) return [] // a column's shares are of rows, not of events
     return seen.spread ? seen.spread.map((share, i) => [middle(i), 100 * share]) : seen.values.map((v) => [Number(v.value), 100 * v.share])
   })
 
@@ -68,7 +71,7 @@
   })
 
   function put(to: string, value: unknown) {
-    draft.edit((t) => setOperator(t, path, op, to, value))
+    draft.edit((t) => (ofColumn ? setColumnOperator : setOperator)(t, path, op, to, value))
     shown = to
   }
 

@@ -1,8 +1,10 @@
 import type { Schemas } from '../api'
 import { question } from '../ask'
 import type { Named, Property } from '../catalog'
+import { describeModels } from '../sources/models'
 import { copies } from './copies'
 import type { Entity } from './entities'
+import { columnsOf, type Model } from './models'
 import { isMapping } from './text'
 
 const mergedMax = 100 // values of a property
@@ -14,6 +16,8 @@ class Catalog {
   rejected = $state.raw<Schemas['JournalRejected'][]>([])
   estimated = $state(false) // the counts come from a sample
   loaded = $state(false)
+  models = $state.raw<Model[]>([])
+  modelsTrouble = $state('') // why they could not be read
   /** The entity of the definition that is being edited. Suggestions are limited to what it receives. */
   entity = $state.raw<Entity>()
   readonly traits = $derived(byName(this.seen.filter((n) => (this.entity ? this.entity.groups && n.type === 'group' : n.type === 'traits' || n.type === 'identify')).flatMap((n) => n.properties)))
@@ -31,6 +35,21 @@ class Catalog {
     if (hour.reduce((sum, n) => sum + n.count, 0) > quietMax) return
     const { events } = await question('catalog', { over: 3 * 86_400 }, signal)
     this.seen = [...events, ...hour.filter((n) => !events.some((e) => e.type === n.type && e.name === n.name))]
+  }
+
+  /** Reads the models and their columns. That samples events, so a page does it once. */
+  async readModels(signal?: AbortSignal): Promise<void> {
+    try {
+      this.models = await describeModels(signal)
+      this.modelsTrouble = ''
+    } catch (error) {
+      this.modelsTrouble = (error as Error).message
+    }
+  }
+
+  /** The columns of models that an event reaches through its ids. */
+  columnsOf(event: Named): Property[] {
+    return columnsOf(this.models, event.name ?? '', [...byName(event.properties).keys()])
   }
 
   /** Those of a call as the language has it: event, page or screen. */
@@ -55,14 +74,19 @@ class Catalog {
   }
 
   /** The properties of all events of a call that have a name or match a pattern. The most frequent event's values come first. */
-  propertiesOf(call: string, name: unknown): Property[] {
+  propertiesOf(call: string, name: unknown, of = (n: Named): Property[] => n.properties): Property[] {
     const matches = (n: Named) => (String(name).endsWith('*') ? n.name!.startsWith(String(name).slice(0, -1)) : n.name === name)
     const merged = new Map<string, Property>()
-    for (const p of this.called(call).filter(matches).flatMap((n) => n.properties)) {
+    for (const p of this.called(call).filter(matches).flatMap(of)) {
       const first = merged.get(p.name)
       merged.set(p.name, first ? { ...first, values: [...first.values, ...p.values.filter((v) => !first.values.some((w) => w.value === v.value))].slice(0, mergedMax) } : p)
     }
     return [...merged.values()]
+  }
+
+  /** What a condition can read of those events: their properties, and the columns that they reach. */
+  pathsOf(call: string, name: unknown): Property[] {
+    return this.propertiesOf(call, name, (n) => [...n.properties, ...this.columnsOf(n)])
   }
 }
 

@@ -72,12 +72,12 @@ const synonyms: Record<string, string> = {
   country: 'location',
 }
 
-/** Returns the groups with those conditions in which each word of a search begins a word. */
-export function findConditions(scope: string, search: string) {
+/** Returns the groups with those conditions in which each word of a search begins a word. `ofModels` is one more. */
+export function findConditions(scope: string, search: string, ofModels: Mapping = {}) {
   const wordsOf = (text: string) => text.toLowerCase().split(/[\s-]+/)
   const matches = (text: string) =>
     wordsOf(search).every((typed) => wordsOf(text).some((word) => word.startsWith(typed)))
-  const groups = Object.entries(conditionGroups(scope)).map(([title, all]) => ({
+  const groups = Object.entries({ ...conditionGroups(scope), Models: ofModels }).map(([title, all]) => ({
     title,
     conditions: Object.entries(all).filter(([text]) => matches(`${title} ${text} ${synonyms[text] ?? ''}`)),
   }))

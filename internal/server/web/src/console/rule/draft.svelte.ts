@@ -30,6 +30,8 @@ export interface Finding {
 export interface Checked {
   findings: Finding[]
   changes?: 'added' | 'changed' | 'unchanged'
+  /** It is set if the audience depends on a model's current rows: the period of the cap that a message needs. */
+  capPeriod?: string
   triggers?: Schemas['ControlTrigger'][]
   announcements?: Schemas['ChangeResult']['announcements']
   campaignHours?: Schemas['ChangeResult']['campaignHours']
@@ -214,7 +216,7 @@ function together(a: Forecast, b: Forecast): Forecast {
   for (const [id, d] of Object.entries(b.discards ?? {})) {
     discards[id] = { users: (discards[id]?.users ?? 0) + d.users, waits: (discards[id]?.waits ?? 0) + (d.waits ?? 0) }
   }
-  return { at: b.at, done: a.done + b.done, of: a.of, audiences, discards, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], recipients: [...(a.recipients ?? []), ...(b.recipients ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
+  return { unloaded: a.unloaded, at: b.at, done: a.done + b.done, of: a.of, audiences, discards, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], recipients: [...(a.recipients ?? []), ...(b.recipients ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
 }
 
 function joined(a: Hindsight, b: Hindsight): Hindsight {

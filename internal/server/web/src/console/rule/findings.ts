@@ -4,6 +4,7 @@ import { isMap, isNode, isScalar, isSeq } from 'yaml'
 import { sentence } from '../words'
 import { cartEventsOf, isCartContents } from './cart'
 import type { Finding } from './draft.svelte'
+import { readsCart } from './prices'
 import type { RecordedFinding } from './recorded'
 import { isMapping, type Path, plain, read } from './text'
 
@@ -96,7 +97,9 @@ export function isCartLimit(text: string, { message, path = [] }: Finding): bool
   if (!/^the sum over \S+ is exact up to/.test(message)) return false
   const doc = read(text)
   const enclosing = path.map((_, i) => plain(doc, path.slice(0, i + 1)))
-  return enclosing.some((value) => isMapping(value) && (!!cartEventsOf(value) || isCartContents(value)))
+  return enclosing.some(
+    (value) => isMapping(value) && (!!cartEventsOf(value) || isCartContents(value) || readsCart(value)),
+  )
 }
 
 /** Returns the longest of some paths that leads to a finding's. */

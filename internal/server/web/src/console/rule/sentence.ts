@@ -1,16 +1,19 @@
 import { type Document, stringify } from 'yaml'
+import { noun } from '../nouns'
 import { hoursText } from '../timing/hours'
 import { type Zone, zoneText } from '../timing/zone'
 import { cartEventsOf, isCartContents, isNotInVisit } from './cart'
 import type { Filters } from './comparison'
 import { dayOf } from './dates'
 import { viewedField, views } from './device'
+import { oneOf } from './models'
+import { dropOf, readsCart } from './prices'
 import { factorsOf } from './product'
 import { isMapping, type Path, plain } from './text'
 
 /** A rule as a sentence, whose words know where in the YAML they stand. */
 
-export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'user' | 'period' | 'number' | 'field' | 'hours' | 'dates' | 'view' | 'more'
+export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'user' | 'period' | 'number' | 'field' | 'hours' | 'dates' | 'view' | 'columns' | 'drop' | 'more'
 
 /** A word that can be changed. Path is that of the mapping it stands in. */
 export interface Slot {
@@ -30,6 +33,7 @@ export interface Line {
   order?: number // of the condition, as the node counts them
   step?: number // of a sequence, from 1
   yaml?: string // what the sentence cannot say
+  required?: boolean // it is a part of the line before, and cannot be removed
   may: string[] // the optional keys that can be added or removed
 }
 
@@ -79,11 +83,18 @@ class Writer {
     const group = groups.find((g) => Array.isArray(c[g]))
     const cart = cartEventsOf(c)
     const viewed = viewedField(c)
+    const naming = hasOnly(c, ...rowKeys) ? namingLine(c, path, depth + 1) : undefined
+    const ofProducts = productCondition(c, path)
     if (isNotInVisit(c)) {
       line(['are not in a visit'])
       this.#inner(c)
     } else if (cart) {
       line([`have a product left in their cart, counting ${cart.join(' minus ')}`, ...period(c, path)])
+    } else if (naming) {
+      line([`have ${oneOf(String(c.model))}`, ...rowFilters(c, path)], rowOptions(c))
+      this.lines.push(naming)
+    } else if (ofProducts) {
+      line(ofProducts)
     } else if (group) {
       const top = group === 'all' && path.length === 1
       if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
@@ -150,6 +161,9 @@ class Writer {
 export function valueWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
   const [call, aggregate, subject] = [keyIn(c, calls), keyIn(c, aggregates), keyIn(c, subjects)]
   if (isCartContents(c)) return { parts: ['the products left in the cart'], may: [] }
+  if ('model' in c) return rowWords(c, path)
+  if (dropOf(c) !== undefined) return { parts: [`the viewed products that now cost at least ${dropOf(c)}% less`], may: [] }
+  if (readsCart(c)) return { parts: ['the products left in the cart, as they are now'], may: [] }
   if (call && hasOnly(c, call, ...eventKeys)) {
     const counted = ['the number of', slot('names', names(c[call]), path, call), call === 'event' ? 'events' : call === 'type' ? 'calls' : `${call} views`]
     return { parts: [...counted, ...filters(c, 'where', path), ...period(c, path)], may: eventKeys }
@@ -160,6 +174,50 @@ export function valueWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | 
   }
   if (subject && hasOnly(c, subject)) return { parts: [`the ${subjects[subject]}`, slot('property', String(c[subject] || '…'), path, subject)], may: [] }
   return undefined
+}
+
+const rowKeys = ['model', 'id', 'where', 'from_pages']
+
+/** Returns the line that says which rows a `model` reads. It returns nothing for one that only YAML can show. */
+export function namingLine(c: Plain, path: Path, depth: number): Line | undefined {
+  const { model, id, where = {} } = c
+  if (typeof model !== 'string' || !isMapping(id) || !isMapping(where) || 'cel' in where) return undefined
+  const names = [id.trait, id.first, id.last].some((name) => typeof name === 'string')
+  const words = names ? valueWords(id, [...path, 'id']) : undefined
+  if (!words) return undefined
+  // An id is no sum or average, so its calculation cannot be chosen.
+  const parts = words.parts.map((part) => (typeof part !== 'string' && part.kind === 'aggregate' ? part.text : part))
+  const trust = c.from_pages ? '(also if a browser sent it)' : 'trait' in id ? '(only if a server set it)' : ''
+  return { depth, join: '', path: [...path, 'id'], parts: ['identified by', ...parts, trust], may: words.may, required: true }
+}
+
+const isNamedByTrait = (c: Plain): boolean => isMapping(c.id) && 'trait' in c.id
+
+const rowOptions = (c: Plain): string[] => (isNamedByTrait(c) ? ['where', 'from_pages'] : ['where'])
+
+/** The filters of a `model`. Beside those of its events, which read the row as it was, they say "now". */
+function rowFilters(c: Plain, path: Path): Line['parts'] {
+  if (isMapping(c.where) && Object.keys(c.where).length === 0) return [{ ...slot('value', 'where …', path, 'where'), filters: 'where' }]
+  return filters(c, 'where', path).map((part) => (part === 'where' && !isNamedByTrait(c) ? 'where now' : part))
+}
+
+function rowWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
+  if (!hasOnly(c, ...rowKeys, 'columns') || !Array.isArray(c.columns) || !namingLine(c, path, 0)) return undefined
+  const columns = slot('columns', listed(c.columns.map(String), 'and') || '…', path, 'columns')
+  return { parts: ['the current', columns, `of each ${noun(String(c.model))}`, ...rowFilters(c, path)], may: rowOptions(c) }
+}
+
+/** Describes the formulas of the templates that read products from a model. */
+function productCondition(c: Plain, path: Path): Line['parts'] | undefined {
+  const drop = dropOf(c)
+  if (drop === undefined && !readsCart(c)) return undefined
+  const { current_products: rows, viewed_prices: prices } = c.with as Record<string, Plain>
+  const tests = Object.entries(isMapping(rows!.where) ? rows!.where : {}).map(([name, value]) => `${name} ${compared(value)}`)
+  const where = tests.length ? `, where now ${tests.join(' and ')}` : ''
+  if (drop === undefined) return [`have a product in their cart that the model ${String(rows!.model)} lists${where}`]
+  const since = isMapping(rows!.id) && rows!.id.since ? ` since the last ${names(rows!.id.since)}` : ''
+  const seen = `less than the lowest price that they saw in ${names(prices!.of)} ${window(prices!.within)}`
+  return [`viewed a product${since} that now costs at least`, slot('drop', `${drop}%`, path, 'formula'), seen + where]
 }
 
 /** Describes a goal. It returns nothing for one that only YAML can show. */

@@ -4,7 +4,18 @@ import type { Document } from 'yaml'
 import { capitalized, nouns } from '../nouns'
 import { datesText } from '../timing/dates'
 import { hoursText } from '../timing/hours'
-import { asYaml, goalWords, hasOnly, type Line, sentence, slot, span, valueWords, without } from './sentence'
+import {
+  asYaml,
+  goalWords,
+  hasOnly,
+  type Line,
+  namingLine,
+  sentence,
+  slot,
+  span,
+  valueWords,
+  without,
+} from './sentence'
 import { isMapping, type Mapping, type Path, plain, remove, same, set } from './text'
 
 type Words = Pick<Line, 'parts' | 'may'>
@@ -65,6 +76,7 @@ function carriedWords(c: Mapping, path: Path): Words | undefined {
   if (!value) return undefined
   const name = String(path.at(-1))
   const start = [c.on_exit ? 'Entries and exits carry' : 'Entries carry', slot('field', name, path, 'field'), 'with']
+  if ('model' in c && !c.trusted_only) return { parts: [...start, ...value.parts], may: [...value.may, 'on_exit'] }
   const when = 'trait' in c ? ['on_exit', 'on_change'] : ['on_exit']
   const changes = c.on_change ? ['and send its changes'] : []
   const readsTraits = 'trait' in c || 'attribute' in c
@@ -105,7 +117,10 @@ export function settings(doc: Document): Line[] {
   const mapping = (path: Path, describe: (typeof mappings)[string]): Line[] => {
     const value = plain(doc, path)
     if (value === undefined || (value === null && path[0] === 'value')) return []
-    return [line(path, isMapping(value) ? describe(value, path) : undefined)]
+    if (!isMapping(value)) return [line(path, undefined)]
+    const words = describe(value, path)
+    const naming = words && namingLine(value, path, 1)
+    return naming ? [line(path, words), naming] : [line(path, words)]
   }
   const carry = plain(doc, ['carry'])
   return [

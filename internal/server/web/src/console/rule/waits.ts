@@ -31,6 +31,7 @@ export function outlastWait(text: string, path: Path, follows?: (within: unknown
   if (!isMapping(c) || window === 'session') return text
   if (isMapping(c.with))
     return Object.keys(c.with).reduce((t, name) => outlastWait(t, [...path, 'with', name], follows), text)
+  if ('model' in c) return outlastWait(text, [...path, 'id'], follows)
   const group = ['all', 'any', 'none', 'not'].find((key) => key in c)
   if (group) return outlastWait(text, [...path, group], follows)
   const within = c.within ?? 'session'

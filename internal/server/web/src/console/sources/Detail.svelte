@@ -2,30 +2,31 @@
   import { live } from '../live.svelte'
   import Definition from '../manage/Definition.svelte'
   import DeleteResource from '../manage/DeleteResource.svelte'
-  import Dialog from '../manage/Dialog.svelte'
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
   import { Action } from '../manage/request.svelte'
   import { rest } from '../rest'
   import { due } from '../timing/due'
   import { who } from '../who.svelte'
   import { number, quoted, roughly, sentence, span, when } from '../words'
-  import { schedule, source, states, type Status } from './words'
+  import Accept from './Accept.svelte'
+  import Model from './Model.svelte'
+  import { schedule, silences, source, states, type Status } from './words'
 
   /** One sync's last run, and what an administrator can do about it. */
   let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
 
   const action = new Action()
-  let accepting = $state(false)
 
   const name = $derived(status.name)
   const run = $derived(status.lastRun)
   const warning = $derived(sentence(run?.warning?.replace('in --columns or columns', 'under Edit')))
+  /** The buttons replace the command that accepts a model's held run. */
+  const failure = $derived(quoted(run?.error?.replace(/; if the source is right, run `usher .*/s, '.') ?? ''))
   const underWay = $derived(status.state === 'queued' || status.state === 'running')
 
   async function start(options: object) {
     await rest('POST', `syncs/${name}/run`, options)
     await refresh()
-    accepting = false
   }
 </script>
 
@@ -50,8 +51,12 @@
       </button>
       <a class="button" href="{source(name)}?edit">Edit</a>
       <DeleteResource kind="sync" {name} back="#/sources">
-        It no longer runs. Users keep the traits that it has set. If you create it again, its first run overwrites newer
-        values, such as opt-outs.
+        {#if status.model}
+          It no longer runs, and the model keeps its rows. The source of a model that a rule reads cannot be deleted.
+        {:else}
+          It no longer runs. Users keep the traits that it has set. If you create it again, its first run overwrites
+          newer values, such as opt-outs.
+        {/if}
       </DeleteResource>
     </div>
   {/if}
@@ -65,15 +70,16 @@
       <p class="quiet">
         Started {when(Date.parse(run.started), live.now)} on {run.node}; {run.mode}; took {span(run.seconds * 1000)}.
       </p>
-      {#if run.error}<p class="failure">{quoted(run.error)}</p>{/if}
+      {#if failure}<p class="failure">{failure}</p>{/if}
+      {#if run.silent && !run.error}<p>
+          Campaigns send no message for this run’s changes: {silences[run.silent]}.
+        </p>{/if}
       {#if warning}<p class="warning">{warning}</p>{/if}
       {#if run.bad && who.admin}
         <p class="quiet">Select Edit and then Preview to see which of the first rows are bad, and why.</p>
       {/if}
       {#if run.code === 'source_changed' && who.admin}
-        <div class="actions">
-          <button class="button" disabled={underWay} onclick={() => (accepting = true)}>Accept the change</button>
-        </div>
+        <Accept {status} {start} />
       {/if}
       <dl class="figures">
         <div>
@@ -103,16 +109,4 @@
   </section>
   <Definition kind="sync" {name} />
 </div>
-{#if accepting}
-  <Dialog
-    title="Accept the change?"
-    verb="Run and accept"
-    submit={() => start({ accept: true })}
-    close={() => (accepting = false)}
-  >
-    <p>
-      The run uses the source as it is now. If rows or columns are missing by mistake, users may lose traits and exit
-      audiences.
-    </p>
-  </Dialog>
-{/if}
+{#if status.model}<Model {status} />{/if}

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import type { Schemas } from '../api'
+  import { live } from '../live.svelte'
   import { type Fields, readFields, withChanges } from '../manage/document'
   import Field from '../manage/Field.svelte'
   import { Action } from '../manage/request.svelte'
@@ -13,13 +14,25 @@
   import { sentence, value } from '../words'
   import SecretForm from '../settings/SecretForm.svelte'
   import { secretReference } from '../settings/words'
-  import { documentOf, formOf, originOf } from './form'
+  import { documentOf, formOf, originOf, plainName } from './form'
+  import { createWithModel, type ModelStatus, modelText } from './models'
   import { source } from './words'
 
   /** Adds a sync, or edits a stored one. It reads the source only on request, since a query may cost money. */
-  let { known, stored }: { known: Schemas['SyncsSource'][]; stored?: Resource } = $props()
+  let { known, models, stored }: { known: Schemas['SyncsSource'][]; models: ModelStatus[]; stored?: Resource } =
+    $props()
 
   type Preview = Schemas['SyncsPreview']
+
+  const columnTypes = [
+    ['', 'As read'],
+    ['number', 'Number, such as 1,249.50'],
+    ['decimal-comma', 'Number, such as 1.249,50'],
+    ['boolean', 'Yes or no'],
+    ['date-mdy', 'Date, such as 1/31/2027'],
+    ['date-dmy', 'Date, such as 31.01.2027'],
+    ['list', 'List with commas'],
+  ] as const
 
   const original = untrack(() => stored?.text ?? '')
   const before = formOf(readFields(original))
@@ -33,9 +46,13 @@
   let form = $state({ ...structuredClone(before), from: before.from || untrack(() => offered[0]?.[0] ?? '') })
   let found = $state.raw<Preview>() // the source's own columns
   let mapped = $state.raw<{ of: string; preview: Preview }>()
+  let typedIds = $state<string>()
   const action = new Action()
   const navigate = navigateWhileShown()
 
+  const ofModel = $derived(form.loads === 'model')
+  const declared = $derived(models.find((model) => model.name === form.model))
+  const idsText = $derived(typedIds ?? declared?.ids.join(', ') ?? '')
   const files = $derived(['files', 's3'].includes(sources.find((s) => `${s.kind}/${s.name}` === form.from)?.type ?? ''))
   const columns = $derived(
     [...new Set([...(found?.columns ?? []), form.key, form.cursor, ...form.traits.map(([column]) => column)])].filter(
@@ -45,6 +62,11 @@
   const choices = $derived(columns.map((c) => [c, c] as const))
   const others = $derived(columns.filter((c) => c !== form.key))
   const shown = $derived(mapped?.of === JSON.stringify(form) ? mapped.preview : undefined)
+
+  /** The columns were first read without their types, so a chosen type ends the warning about it. */
+  const warnings = $derived(
+    shown?.warnings ?? found?.warnings.filter((w) => !form.types.some(([c]) => w.includes(`column ${c}: `))) ?? [],
+  )
 
   const previewOf = (text: string) => rest<Preview>('POST', 'sync-preview', { text, limit: 5 })
   const traitOf = (column: string) => (form.traits.length ? form.traits.find(([c]) => c === column)?.[1] : column)
@@ -60,10 +82,30 @@
 
   /** Sets a column's trait, or leaves the column out. */
   function setTrait(column: string, trait?: string) {
-    form.traits = others.flatMap((c): [string, string][] => {
+    const renamedKey = form.traits.filter(([c]) => ofModel && c === form.key)
+    const chosen = others.flatMap((c): [string, string][] => {
       const name = c === column ? trait : traitOf(c)
       return name === undefined ? [] : [[c, name]]
     })
+    form.traits = [...renamedKey, ...chosen]
+  }
+
+  const typeOf = (column: string): string => form.types.find(([c]) => plainName(c) === plainName(column))?.[1] ?? ''
+
+  function setType(column: string, type: string): void {
+    const kept = form.types.filter(([c]) => plainName(c) !== plainName(column))
+    form.types = type ? [...kept, [column, type]] : kept
+  }
+
+  function chooseTarget(loads: string): void {
+    form.loads = loads
+    form.types = [] // only a model's form shows them
+  }
+
+  /** Returns the column that is named like the id of a user, or of the model's rows. */
+  function guessKey(names: string[]): string {
+    const likely = ofModel ? ['id', plainName(`${form.model}id`), 'sku'] : ['id', 'userid']
+    return names.find((name) => likely.includes(plainName(name))) ?? ''
   }
 
   function useSecret(name: string, type: string) {
@@ -76,8 +118,9 @@
   const discover = () =>
     action.run(async () => {
       const { format, encoding, sheet } = readFields(original)
-      found = await previewOf(withChanges('', {}, { sync: 'draft', ...originOf(form, files), format, encoding, sheet }))
-      form.key ||= found.columns.find((c) => /^(user_?)?id$/i.test(c)) ?? ''
+      const draft = { sync: 'draft', model: ofModel ? form.model || 'draft' : '', format, encoding, sheet }
+      found = await previewOf(withChanges('', {}, { ...draft, ...originOf(form, files) }))
+      form.key ||= guessKey(found.columns)
     })
 
   const preview = () =>
@@ -85,9 +128,19 @@
       mapped = { of: JSON.stringify(form), preview: await previewOf(textOf({ sync: form.name || 'draft' })) }
     })
 
+  async function store(): Promise<void> {
+    const ids = idsText.split(',').flatMap((id) => id.trim() || [])
+    const declares = ofModel && ids.join() !== declared?.ids.join()
+    if (!declares) return putResource('sync', form.name, textOf(), stored)
+    const model = await modelText(form.model, ids, !!declared)
+    if (!stored) return createWithModel(model, textOf())
+    await rest('POST', 'definitions', { text: model, wait: true })
+    await putResource('sync', form.name, textOf(), stored)
+  }
+
   async function save(event: SubmitEvent) {
     event.preventDefault()
-    if (await action.run(async () => putResource('sync', form.name, textOf(), stored))) navigate(source(form.name))
+    if (await action.run(store)) navigate(source(form.name))
   }
 </script>
 
@@ -104,6 +157,32 @@
         maxlength={64}
         disabled={!!stored}
       />
+      {#if !stored}
+        <SelectField
+          label="Load into"
+          hint={live.hasModels ? '' : 'Models become available when an operator runs usher finalize.'}
+          bind:value={() => form.loads, chooseTarget}
+          options={[
+            ['traits', 'Users’ traits'],
+            ['model', 'A model, such as products'],
+          ]}
+          disabled={!live.hasModels}
+        />
+      {/if}
+      {#if ofModel}
+        <TextField
+          label="Model"
+          hint="What one row is, such as product or account. Not for personal data."
+          bind:value={form.model}
+          required
+          disabled={!!stored}
+        />
+        <TextField
+          label="ID in events"
+          hint="Such as product_id, products.product_id. Leave empty for accounts: any visitor can send any ID."
+          bind:value={() => idsText, (text) => (typedIds = text)}
+        />
+      {/if}
       <SelectField
         label="Connection"
         hint={offered.length ? '' : 'None yet: add one.'}
@@ -147,13 +226,17 @@
   {#if columns.length}
     <section class="card panel" aria-label="Schedule">
       <div class="fields">
-        <SelectField label="User ID column" bind:value={form.key} options={[['', 'Choose a column'], ...choices]} />
+        <SelectField
+          label={ofModel ? 'ID column' : 'User ID column'}
+          bind:value={form.key}
+          options={[['', 'Choose a column'], ...choices]}
+        />
         <TextField
           label="Run every"
           hint="Such as 15m or 1d, or a cron expression. Leave empty to run only on request."
           bind:value={form.every}
         />
-        {#if !files}
+        {#if !files && !ofModel}
           <SelectField
             label="Change column"
             hint="A time or number that grows with each change, so that a run reads only changed rows."
@@ -162,13 +245,15 @@
           />
         {/if}
       </div>
-      <label class="check">
-        <input type="checkbox" bind:checked={form.unset} />Remove a user's traits when the row is deleted
-      </label>
+      {#if !ofModel}
+        <label class="check">
+          <input type="checkbox" bind:checked={form.unset} />Remove a user's traits when the row is deleted
+        </label>
+      {/if}
     </section>
   {/if}
   {#if found || form.traits.length}
-    <Table label="Columns" columns={['Column', 'Trait', 'Example']}>
+    <Table label="Columns" columns={['Column', ...(ofModel ? ['Name in rules', 'Type'] : ['Trait']), 'Example']}>
       {#each others as column (column)}
         {@const trait = traitOf(column)}
         <tr>
@@ -184,12 +269,21 @@
           </th>
           <td class="wraps">
             <input
-              aria-label="Trait for {column}"
+              aria-label="{ofModel ? 'Name' : 'Trait'} for {column}"
               required
               disabled={trait === undefined}
               bind:value={() => trait ?? '', (name) => setTrait(column, name)}
             />
           </td>
+          {#if ofModel}
+            {@const type = typeOf(column)}
+            <td>
+              <select aria-label="Type of {column}" bind:value={() => type, (chosen) => setType(column, chosen)}>
+                {#each columnTypes as [name, label] (name)}<option value={name}>{label}</option>{/each}
+                {#if !columnTypes.some(([name]) => name === type)}<option value={type}>{type}</option>{/if}
+              </select>
+            </td>
+          {/if}
           <td class="wraps quiet">{found?.rows[0]?.traits ? value(found.rows[0].traits[column]).slice(0, 200) : ''}</td>
         </tr>
       {/each}
@@ -201,9 +295,9 @@
       </p>
     {/if}
   {/if}
-  {#each (shown ?? found)?.warnings ?? [] as warning, i (i)}<p class="warning">{sentence(warning)}</p>{/each}
+  {#each warnings as warning, i (i)}<p class="warning">{sentence(warning)}</p>{/each}
   {#if shown}
-    <Table label="Preview" columns={['User ID', 'Traits that a run sets']}>
+    <Table label="Preview" columns={ofModel ? ['ID', 'Columns'] : ['User ID', 'Traits that a run sets']}>
       {#each shown.rows as row, i (i)}
         <tr>
           <th scope="row">{row.key}</th>
@@ -219,7 +313,7 @@
       {/each}
     </Table>
   {/if}
-  {#if !stored}
+  {#if !stored && !ofModel}
     <p class="quiet">The first run sends every row. It overwrites newer values of these traits, such as opt-outs.</p>
   {/if}
   {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}

@@ -7,6 +7,7 @@
   import { route } from '../route.svelte'
   import { who } from '../who.svelte'
   import Editor from './Editor.svelte'
+  import { listModels } from './models'
   import Statuses from './Statuses.svelte'
 
   const name = route.of
@@ -16,6 +17,7 @@
     Promise.all([
       rest<{ sources: Schemas['SyncsSource'][] }>('GET', 'sync-sources'),
       name ? getResource('sync', name) : undefined,
+      listModels(),
     ])
 </script>
 
@@ -23,8 +25,8 @@
   {#if editing}
     {#await load()}
       <Loading />
-    {:then [{ sources }, stored]}
-      <Editor known={sources} {stored} />
+    {:then [{ sources }, stored, models]}
+      <Editor known={sources} {stored} {models} />
     {:catch error}
       <p class="warning" role="status">{error.message}</p>
     {/await}

@@ -8,6 +8,7 @@
   import { who } from '../who.svelte'
   import { number, roughly } from '../words'
   import Detail from './Detail.svelte'
+  import Models from './Models.svelte'
   import { schedule, source, states, type Status } from './words'
 
   /** All syncs, or the one that is named. */
@@ -38,7 +39,7 @@
             <span class="tag {states[s.state].tone}">{states[s.state].label}</span>
             {#if s.lastRun?.warning}<span class="tag slow">Warning</span>{/if}
           </td>
-          <td class="wraps">{s.source}</td>
+          <td class="wraps">{s.source}{s.model ? `, into the model ${s.model}` : ''}</td>
           <td>{schedule(s.every)}</td>
           <td class="right">{s.lastSuccess ? `${roughly(live.now - Date.parse(s.lastSuccess))} ago` : 'Never'}</td>
           <td class="right">{s.lastRun ? number(s.lastRun.updated) : '–'}</td>
@@ -50,10 +51,12 @@
     <div class="card panel">
       <h2>No sources yet</h2>
       <p class="quiet">
-        A source copies the columns of a database table or a file into users' traits, on a schedule. Events need a
+        A source copies the columns of a database table or a file into users' traits, or into a model such as your
+        products, on a schedule. Events need a
         <a href="#/settings/keys">write key</a> instead.
       </p>
     </div>
   {/if}
+  <Models />
   <NeedsAdmin to="add a source" />
 {/if}

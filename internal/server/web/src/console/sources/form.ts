@@ -9,9 +9,21 @@ function traitsOf(columns: unknown): [column: string, trait: string][] {
   )
 }
 
+/** Column names match in any case, with or without separators. */
+export const plainName = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '')
+
+/** Returns the name under which a model has its key: the sync's `key`, unless `columns` renames that. */
+export function keyColumn(d: Fields): string {
+  const key = textOf(d.key)
+  return traitsOf(d.columns).find(([column]) => plainName(column) === plainName(key))?.[1] ?? key
+}
+
 export function formOf(d: Fields) {
   return {
     name: textOf(d.sync),
+    /** `traits` or `model`. */
+    loads: d.model ? 'model' : 'traits',
+    model: textOf(d.model),
     /** `connection/NAME` or `directory/NAME`. */
     from: d.connection ? `connection/${d.connection}` : d.directory ? `directory/${d.directory}` : '',
     path: textOf(d.path),
@@ -20,6 +32,7 @@ export function formOf(d: Fields) {
     query: textOf(d.query),
     key: textOf(d.key),
     traits: traitsOf(d.columns),
+    types: Object.entries(isFields(d.types) ? d.types : {}).map(([column, type]) => [column, textOf(type)] as const),
     cursor: textOf(d.cursor),
     every: textOf(d.every),
     unset: d.removed === 'unset',
@@ -41,18 +54,21 @@ export function originOf(f: Form, files: boolean): Fields {
 }
 
 export function documentOf(f: Form, files: boolean): Fields {
+  const ofModel = f.loads === 'model'
   const columns = f.traits
-    .filter(([column]) => column !== f.key)
+    .filter(([column]) => ofModel || column !== f.key) // a model may rename its key
     .map(([column, trait]) => (trait === column ? column : new Map([[trait, column]])))
   // An empty list would mean every column.
   if (f.traits.length && !columns.length) throw new Error('Choose a column besides the user ID.')
   return {
     sync: f.name,
+    model: ofModel ? f.model : '',
     ...originOf(f, files),
     key: f.key,
     columns: columns.length ? columns : undefined,
-    cursor: f.cursor,
-    removed: f.unset ? 'unset' : '',
+    types: f.types.length ? new Map(f.types) : undefined,
+    cursor: ofModel ? '' : f.cursor,
+    removed: f.unset && !ofModel ? 'unset' : '',
     every: f.every.trim(),
   }
 }

@@ -343,10 +343,10 @@ growth: ## follow docs/scale.md under traffic, with an upgrade from 0.7.0; needs
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
-databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guides to accounts and the catalog
+databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guides to accounts and the catalog; a model on the events of SHOP
 	$(TEST) ./internal/source ./internal/source/drivers/snowflake -- -tags databases
 	$(TEST) ./internal/source/traitsync -- -tags databases -run 'Postgres|LockedTable|StoredConnection' -bench Postgres -benchtime 1x
-	$(TEST) ./e2e/accounts -- -tags databases
+	$(TEST) ./e2e/accounts -- -tags databases $(if $(SHOP),-traffic.shop=$(abspath $(SHOP)))
 
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/nats-clients.md; needs Python and Node

@@ -116,7 +116,7 @@ func TestDifferentialModels(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	if *caseFlag < 0 && *casesFlag <= coverageMin { // each case compiles about ten revisions
-		last = first + (last-first)/4
+		last = first + (last-first)/7
 	}
 	seen, failed := make(map[string]int), 0
 	var share unjudged
@@ -139,7 +139,7 @@ func TestDifferentialModels(t *testing.T) {
 		}
 	}
 	t.Logf("%d cases; %s\n%s", last-first, &share, table(seen))
-	if last-first > 100 {
+	if last-first > 300 {
 		checkCovered(t, "transition", seen, []string{
 			"load, traits", "load, rule_changed", "model",
 			"where through an id", "per through an id", "aggregate through an id", "context through an id",

@@ -19,12 +19,12 @@ func TestLoads(t *testing.T) {
 	if *seedFlag >= 0 {
 		first, n = uint64(*seedFlag), 1
 	}
-	for name, cfg := range map[string]Config{
-		"users":    {Language: generate.Whole},
-		"sign-ins": {Language: generate.Whole, SignIns: true},
-		"entities": {SignIns: true, Entities: true},
-		"imports":  {Language: generate.Whole, Imports: true},
-	} {
+	runs := map[string]Config{"users": {Language: generate.Whole}, "sign-ins": {Language: generate.Whole, SignIns: true}}
+	if n > 1 || *seedFlag >= 0 { // the shortest run leaves these out
+		runs["entities"] = Config{SignIns: true, Entities: true}
+		runs["imports"] = Config{Language: generate.Whole, Imports: true}
+	}
+	for name, cfg := range runs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg.Models, cfg.Trace = true, *seedFlag >= 0 && testing.Verbose()

@@ -181,12 +181,14 @@ func (e *Evaluator) staleHoldout(dec *decision, heldOut bool) bool {
 // HasStaleDecision reports whether the rule set would make any decision differently at the evaluator's time. The
 // caller must not have deferred any decision.
 func (e *Evaluator) HasStaleDecision() bool {
+	return e.state.known && (e.missedRows() || e.HasStaleRecord())
+}
+
+// HasStaleRecord is [Evaluator.HasStaleDecision] for a state that has missed no load. It reads no row.
+func (e *Evaluator) HasStaleRecord() bool {
 	st := e.state
 	if !st.known {
 		return false
-	}
-	if e.missedRows() {
-		return true
 	}
 	for i := range st.records {
 		if cond := &e.set.conds[st.records[i].cond]; st.records[i].holds != cond.emptyResult && (e.anyStale(cond.targets) || e.anyStale(cond.guards)) {

@@ -33,8 +33,7 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	if err != nil {
 		return false
 	}
-	// A state that waits for a merge cannot be decoded under a later revision: see stable.
-	spared := s.wait == nil && change.Rules.Spares(&s.state, from)
+	spared := change.Rules.Spares(&s.state, from) && s.canLag(p.ev)
 	if spared && s.next > change.At {
 		return true
 	}
@@ -72,6 +71,17 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	}
 	p.loaded = loaded.encode(p.loaded[:0], revision)
 	return bytes.Equal(p.stepped, p.loaded)
+}
+
+// canLag reports whether [DecodeUnaffected] will accept the state under a load that spares it. It refuses one that
+// waits for a merge, and one whose decisions would differ if they were made again.
+func (s *Session) canLag(ev *rules.Evaluator) bool {
+	if s.lags { // an earlier change has found that
+		return true
+	}
+	ev.Begin(&s.state, s.key, s.set, s.idle)
+	ev.At(s.at)
+	return s.wait == nil && !ev.HasStaleRecord()
 }
 
 // catchesUp is Unaffected for a user whose omitted deadlines or expiry precede the change. The change has fired them

@@ -129,7 +129,7 @@ func (k *keyAudit) inherit(b inheritedState) {
 			k.backfilled[id] = nil
 		}
 		for _, e := range events {
-			k.inheritReading(id, e)
+			k.addReading(id, e)
 		}
 	}
 	k.markDependents()

@@ -28,7 +28,7 @@ const (
 	inexactRepeat   = "repeat" // an event that a merge has taken back, which the auditor retains
 	inexactStart    = "start"  // of an edited held condition, after an event that the engine need not have retained
 	inexactPeriod   = "period" // of an event, after the correction of a zone
-	inexactReread   = "reread" // an inherited event, for which the backfill has found another row
+	inexactReread   = "reread" // an event that a condition has got twice, with different rows
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The

@@ -272,24 +272,24 @@ func (m *models) readsUnlisted(g *audience.Goal) bool {
 	return m.readsOf(&audience.Count{Match: g.Match}).unlisted
 }
 
-// inheritReading decides between an inherited event and the same event as the backfill has read it, with later rows.
-// The backfill's counts if the condition selects it, and otherwise the inherited one. That is exact only for a plain
-// count. A minimum, say, may have dropped an event for one whose value has changed since.
-func (k *keyAudit) inheritReading(id string, inherited *entry) {
+// addReading gives a condition an event that it may already have, as read with other rows: an edit inherits what its
+// backfill has read too, and imports overlap. The known reading stays if the condition selects it. That is exact only
+// for a plain count. A minimum, say, may have dropped an event for one whose value has changed since.
+func (k *keyAudit) addReading(id string, e *entry) {
 	c, events := k.rules.distinct[id], k.backfilled[id]
-	i, both := slices.BinarySearchFunc(events, inherited, (*entry).compare)
+	i, both := slices.BinarySearchFunc(events, e, (*entry).compare)
 	if !both {
-		k.backfilled[id] = events.with(inherited)
+		k.backfilled[id] = events.with(e)
 		return
 	}
-	again := events[i]
-	differs := func(path string) bool { return !reflect.DeepEqual(inherited.field(path), again.field(path)) }
-	selected := matchesAny(c, again)
-	if selected == matchesAny(c, inherited) && !slices.ContainsFunc(k.rules.models.readsOf(c).paths, differs) {
+	known := events[i]
+	differs := func(path string) bool { return !reflect.DeepEqual(e.field(path), known.field(path)) }
+	selected := matchesAny(c, known)
+	if selected == matchesAny(c, e) && !slices.ContainsFunc(k.rules.models.readsOf(c).paths, differs) {
 		return
 	}
 	if !selected {
-		events[i] = inherited
+		events[i] = e
 	}
 	if value := k.rules.values.sources[c]; value != nil {
 		c = value.Of

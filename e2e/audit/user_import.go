@@ -75,7 +75,7 @@ func (k *keyAudit) importEvents(s step) {
 		}
 		for id, c := range k.rules.distinct {
 			if _, listed := m.of.distinct[id]; lacking && listed && outlastsSessions(c) {
-				k.backfilled[id] = k.backfilled[id].with(&entry{
+				k.addReading(id, &entry{
 					body: event, o: event.timestamp, at: event.timestamp, partition: math.MaxInt, oldZones: !k.level().HasCurrentZones(),
 					models: k.rules.models,
 				})

@@ -141,7 +141,7 @@ release-check: ## what test-all leaves out: the older releases, the race detecto
 # The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
 .PHONY: release-stages
 release-stages:
-	@$(LANES) 'network pipeline rolling | alerts-live mysql kubernetes other-browsers growth' \
+	@$(LANES) 'network pipeline rolling loads | alerts-live mysql kubernetes other-browsers growth' \
 		'containers systemd windows bench-once | compat kill-mixed' race-all
 
 .PHONY: soak
@@ -456,6 +456,10 @@ kill-test: ## SIGKILL under load, judged by the auditor: SHOP=events.jsonl.gz, e
 chaos: ## a cluster under faults, judged by the auditor: SEED=1 SCENARIO='^kill-node$$' USERS= EVENTS= RATE= FAULTS= PARTITIONS=
 	$(GO) test -count=1 -v -timeout 8h ./e2e/chaos -run '^TestChaos$$' -seed=$(SEED) -scenario='$(SCENARIO)' \
 		-users=$(USERS) -events=$(EVENTS) -rate=$(RATE) -faults=$(FAULTS) -partitions=$(PARTITIONS)
+
+.PHONY: loads
+loads: ## a model's loads through kills, an erasure and a restore on three nodes, judged by the auditor
+	$(TEST) ./e2e/chaos -- -v -timeout 30m -run '^TestChaos$$' -scenario='^loads$$' -seed=$(SEED)
 
 .PHONY: handover
 handover: ## latency during a rebalance and a failover: USERS=100000 RATE=2000 STORM=true

@@ -2,12 +2,11 @@ package e2e_test
 
 import (
 	"strings"
-	"testing"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/e2e/stored"
-	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -36,11 +35,9 @@ func (k *killing) audit() *stored.Report {
 	t, plan := k.t, k.plan
 	conn, done := k.open()
 	defer done()
-	revisions, levels := allRevisions(t, conn)
-	report, err := stored.Judge(t.Context(), conn.NATS(), stored.Installation{
-		Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()),
-		Revisions: revisions, Levels: levels, Purged: k.purged,
-	})
+	in := stored.Installation{Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()), Purged: k.purged}
+	testutil.Must(t, in.ReadRevisions(t.Context(), conn.Definitions()))
+	report, err := stored.Judge(t.Context(), conn.NATS(), in)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,6 +45,7 @@ func (k *killing) audit() *stored.Report {
 		report.Messages, report.Transitions, report.ByTime, report.Merged, report.Uncertain)
 	t.Logf("%d copies, %d transitions of entities, %d of them by an edit", report.Copies, report.OfEntities, report.EntitiesEdited)
 	t.Logf("%d silent transitions by a deadline", report.Silent)
+	t.Logf("%d loads, with %d transitions as news and %d silent ones", report.Loads, report.ByNews, report.BySilentLoad)
 	t.Log(report)
 	auditErased(t, conn, plan.partitions)
 	if len(report.Shown) > 0 {
@@ -59,27 +57,8 @@ func (k *killing) audit() *stored.Report {
 	if *killShop == "" && (report.Copies < 10*plan.transitions || report.OfEntities < plan.transitions) {
 		t.Errorf("too tame: want %d copies, and %d transitions of entities", 10*plan.transitions, plan.transitions)
 	}
+	if *killShop == "" && k.feed != nil && report.ByNews+report.BySilentLoad == 0 {
+		t.Error("too tame: no load caused a transition")
+	}
 	return report
-}
-
-// allRevisions returns the definitions and the level of every revision.
-func allRevisions(t *testing.T, conn *bus.Conn) (map[uint64][]audience.Versioned, map[uint64]level.Level) {
-	t.Helper()
-	newest, err := conn.Definitions().Newest(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := make(map[uint64][]audience.Versioned)
-	levels := make(map[uint64]level.Level)
-	for revision := uint64(0); revision <= newest; revision++ {
-		manifest, definitions, err := conn.Definitions().Revision(t.Context(), revision)
-		if err != nil {
-			t.Fatal(err)
-		}
-		levels[revision] = manifest.Level()
-		for i, d := range definitions {
-			all[revision] = append(all[revision], audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
-		}
-	}
-	return all, levels
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/e2e/feed"
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
@@ -64,11 +65,13 @@ func newKillPlan(events int, seed uint64) killPlan {
 // TestKill kills a node at random moments under full load, also during recovery. The stored transitions must
 // then equal the auditor's for the stored logs: none lost, duplicated or wrong. Some kills directly follow an
 // erasure or interrupt one, and no erased user or owned entity may return. The others also harm the local copy.
+// Meanwhile a stored sync loads a model, whose file changes at random events.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
 	k := newKilling(t, plan, killShopEvents(t, plan))
 	k.moreRules = killSale()
+	k.addModel()
 	k.run()
 }
 
@@ -85,6 +88,7 @@ func (k *killing) run() {
 	t, plan, load := k.t, k.plan, k.load
 	k.start()
 	k.awaitReady()
+	k.deployModel()
 	began := time.Now()
 	publishing := make(chan error, 1)
 	go func() { publishing <- load.publish(t.Context(), k.url()) }()
@@ -96,6 +100,7 @@ func (k *killing) run() {
 	if load.batched.Load() == 0 && plan.events >= killEventsDefault {
 		t.Error("no event was stored from a batch")
 	}
+	k.finishFeed()
 	k.awaitQuiet()
 	k.checkBack()
 	k.node.Stop(t)
@@ -135,6 +140,7 @@ type killing struct {
 	editAfter int                // kills
 	recovered func()             // runs before each stretch of events but the first
 	purged    [][]audit.Message
+	feed      *feed.Feed // nil without a model
 }
 
 func (k *killing) url() string { return "nats://" + k.address }
@@ -151,12 +157,15 @@ func (k *killing) command(args ...string) *program.Program {
 }
 
 func (k *killing) start() {
+	flags := []string{
+		"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
+		"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions(),
+	}
+	if k.feed != nil {
+		flags = append(flags, k.feed.Flags()...)
+	}
 	k.node = program.LaunchNode(k.t, program.NodeConfig{
-		Binary: k.nextBuild(), Listen: k.address, Data: k.data, Timeout: killTimeout,
-		Flags: []string{
-			"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
-			"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions(),
-		},
+		Binary: k.nextBuild(), Listen: k.address, Data: k.data, Timeout: killTimeout, Flags: flags,
 	})
 	k.nodes = append(k.nodes, k.node)
 }
@@ -231,6 +240,7 @@ func (k *killing) killAlong(publishing chan error) {
 		k.load.allow(int64(stretch * (i + 1)))
 		mark := stretch*i + stretch/100 + k.random.IntN(stretch*9/10)
 		mark = max(mark, stretch/2) // some batches are acknowledged before the first kill
+		k.changeFeed(int64(mark))
 		select {
 		case <-k.load.reached(int64(mark)):
 		case err := <-publishing:

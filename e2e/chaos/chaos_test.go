@@ -74,6 +74,7 @@ type needs struct {
 	routes    bool // proxies between the servers
 	smallDisk bool // one server on a disk that can be filled
 	retries   bool // producers that duplicate and reorder events
+	model     bool // a stored sync that loads a model; the scenario ends with a restore
 }
 
 // longRun is the number of users from which a run is a long one.
@@ -101,7 +102,10 @@ func runScenario(t *testing.T, p plan, random *rand.Rand) {
 		in.producers.stored.Load(), in.producers.batched.Load(), in.producers.retried.Load(), in.faults, time.Since(began).Round(time.Second))
 	in.heal()
 	in.awaitQuiet()
-	in.judge()
+	report := in.judge()
+	if p.needs.model {
+		in.restoreAndLoad(report)
+	}
 }
 
 // makeFaults injects the faults at random moments of the load, and holds the load back so that it outlasts

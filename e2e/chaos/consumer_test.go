@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ type consumer struct {
 	reading jetstream.ConsumeContext
 
 	mu   sync.Mutex
-	seen map[uint64]bool // sequences of the transitions stream
+	seen map[uint64]bool // sequences of the transitions stream, except those that an erasure removes
 }
 
 // consume starts a consumer of all transitions that are stored from now on.
@@ -53,7 +54,9 @@ func (c *consumer) take(m jetstream.Msg) {
 		return // it is redelivered without an acknowledgement
 	}
 	c.mu.Lock()
-	c.seen[meta.Sequence.Stream] = true
+	if !strings.Contains(m.Subject(), erasedPrefix) {
+		c.seen[meta.Sequence.Stream] = true
+	}
 	c.mu.Unlock()
 	_ = m.Ack() // it is redelivered on failure
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/e2e/feed"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/e2e/stored"
@@ -50,8 +51,8 @@ type installation struct {
 
 	producers *producers
 	consumer  *consumer
-
-	revisions map[uint64][]audience.Versioned
+	feed      *feed.Feed // nil without needs.model
+	edits     int
 }
 
 // node is one usher process, running or ended.
@@ -70,8 +71,10 @@ func install(t *testing.T, random *rand.Rand, needs needs) *installation {
 	config := servers.Config{Servers: 3, Partitions: *partition, ProxyRoutes: needs.routes}
 	in := &installation{
 		t: t, random: random, began: time.Now(), needs: needs,
-		servers:   servers.Start(t, config),
-		revisions: make(map[uint64][]audience.Versioned),
+		servers: servers.Start(t, config),
+	}
+	if needs.model {
+		in.feed = feed.New(t, random)
 	}
 	if needs.smallDisk {
 		in.shrinkDisk()
@@ -88,6 +91,9 @@ func install(t *testing.T, random *rand.Rand, needs needs) *installation {
 		}
 	}
 	in.awaitServing()
+	if needs.model {
+		in.command("operator", "apply", in.feed.Definitions())
+	}
 	in.say("three servers and three nodes serve %d partitions", *partition)
 	return in
 }
@@ -112,11 +118,15 @@ func (n *node) start() {
 		n.in.t.Fatal(err)
 	}
 	n.down = false
-	n.Program = program.LaunchNode(n.in.t, program.NodeConfig{Binary: path, NATS: n.link.URL(), Timeout: 2 * drainMax, Flags: []string{
+	flags := []string{
 		"--name", n.name, "--partitions", strconv.Itoa(*partition), "--replicas", "3",
 		"--idle", idle.String(), "--drain-timeout", drainMax.String(),
 		"--local-copy", n.dir, "--sessions-max", strconv.Itoa(max(100, *users/20)),
-	}})
+	}
+	if n.in.feed != nil {
+		flags = append(flags, n.in.feed.Flags()...)
+	}
+	n.Program = program.LaunchNode(n.in.t, program.NodeConfig{Binary: path, NATS: n.link.URL(), Timeout: 2 * drainMax, Flags: flags})
 }
 
 // die kills the process.
@@ -308,8 +318,7 @@ func (in *installation) awaitQuiet() {
 	})
 }
 
-// apply applies definitions, which may take some attempts, and remembers the
-// rule set for the auditor.
+// apply applies definitions, which may take some attempts.
 func (in *installation) apply(definitions []*audience.Definition) {
 	in.t.Helper()
 	in.await("the definitions are applied", func() error {
@@ -318,42 +327,41 @@ func (in *installation) apply(definitions []*audience.Definition) {
 		_, err := in.conn.Definitions().Apply(ctx, definitions, bus.ApplyOptions{})
 		return err
 	})
-	manifest, all, err := in.conn.Definitions().Current(in.t.Context())
-	if err != nil {
-		in.t.Fatal(err)
-	}
-	versioned := make([]audience.Versioned, len(all))
-	for i, d := range all {
-		versioned[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
-	}
-	in.revisions[manifest.Revision] = versioned
+	in.edits++
 }
 
-// judge audits the stored results.
-func (in *installation) judge() {
+// audit audits the stored results. event is as in [stored.Installation].
+func (in *installation) audit(event func(payload []byte)) *stored.Report {
+	in.t.Helper()
+	audited := stored.Installation{Partitions: *partition, Idle: audience.Millis(idle.Milliseconds()), Event: event}
+	testutil.Must(in.t, audited.ReadRevisions(in.t.Context(), in.conn.Definitions()))
+	report, err := stored.Judge(in.t.Context(), in.conn.NATS(), audited)
+	testutil.Must(in.t, err)
+	in.t.Logf("%d messages, %d transitions, %d of them by time alone and %d by signing in, of %d the auditor is not certain; from storage to transition p50 %v p99 %v; slowest: %s",
+		report.Messages, report.Transitions, report.ByTime, report.Merged, report.Uncertain,
+		report.Quantile(0.5).Round(time.Microsecond), report.Quantile(0.99).Round(time.Microsecond), report.Slowest)
+	if in.feed != nil {
+		in.t.Logf("%d loads, with %d transitions as news and %d silent ones", report.Loads, report.ByNews, report.BySilentLoad)
+	}
+	in.t.Log(report)
+	fmt.Printf("%s: %s\n", in.t.Name(), report)
+	if len(report.Shown) > 0 {
+		in.t.Errorf("%v; the first:\n%s", report.Differences, join(report.Shown))
+	}
+	return report
+}
+
+// judge audits the stored results, and compares them with what the producers have sent and the consumer has got.
+func (in *installation) judge() *stored.Report {
 	in.t.Helper()
 	p := in.producers
 	seen := make([]bool, p.total)
-	report, err := stored.Judge(in.t.Context(), in.conn.NATS(), stored.Installation{
-		Partitions: *partition, Idle: audience.Millis(idle.Milliseconds()), Revisions: in.revisions,
-		Event: func(payload []byte) { note(seen, payload) },
-	})
-	if err != nil {
-		in.t.Fatal(err)
-	}
+	report := in.audit(func(payload []byte) { note(seen, payload) })
 	missing := 0
 	for _, ok := range seen {
 		if !ok {
 			missing++
 		}
-	}
-	in.t.Logf("%d messages, %d transitions, %d of them by time alone and %d by signing in, of %d the auditor is not certain; from storage to transition p50 %v p99 %v; slowest: %s",
-		report.Messages, report.Transitions, report.ByTime, report.Merged, report.Uncertain,
-		report.Quantile(0.5).Round(time.Microsecond), report.Quantile(0.99).Round(time.Microsecond), report.Slowest)
-	in.t.Log(report)
-	fmt.Printf("%s: %s\n", in.t.Name(), report)
-	if len(report.Shown) > 0 {
-		in.t.Errorf("%v; the first:\n%s", report.Differences, join(report.Shown))
 	}
 	if missing > 0 {
 		in.t.Errorf("%d of %d acknowledged events are in no log", missing, p.total)
@@ -364,6 +372,7 @@ func (in *installation) judge() {
 	if report.Transitions < p.total/4 || report.ByTime < p.total/20 || report.Merged < p.total/50 {
 		in.t.Errorf("too tame: %d transitions, %d by time and %d by signing in, of %d events", report.Transitions, report.ByTime, report.Merged, p.total)
 	}
+	return report
 }
 
 // TestMain runs the tests, and removes the binary at the end.

@@ -33,6 +33,7 @@ func scenarios() map[string]plan {
 		"full-disk":       {short: 1, long: 3, each: (*installation).fillDisk, needs: needs{smallDisk: true}},
 		"rule-change":     {short: 2, long: 10, each: (*installation).changeRulesDuringFailover},
 		"retries":         {short: 2, long: 5, each: (*installation).killNode, needs: needs{retries: true}},
+		"loads":           {short: nodes + 2, long: 20, each: (*installation).loadThroughFault, needs: needs{model: true}},
 		"slow-server":     {short: 2, long: 5, each: (*installation).slowServer},
 		"burst":           {short: 1, long: 3, each: (*installation).burst},
 	}
@@ -40,8 +41,9 @@ func scenarios() map[string]plan {
 
 // killNode kills a node and starts it again at a random moment: sometimes
 // while the others take its partitions over, sometimes long after.
-func (in *installation) killNode() {
-	n := in.anyNode()
+func (in *installation) killNode() { in.restartKilled(in.anyNode()) }
+
+func (in *installation) restartKilled(n *node) {
 	in.say("kill %s", n.name)
 	n.die()
 	in.pause(in.between(0, 3*time.Second))
@@ -194,13 +196,13 @@ func (in *installation) changeRulesDuringFailover() {
 	in.say("kill %s and change the rules", n.name)
 	n.die()
 	in.pause(in.between(0, time.Second))
-	least := 2 + len(in.revisions)%3
+	least := 2 + in.edits%3
 	definition := fmt.Sprintf(`audience: repeat-viewers
 when: {event: Product Viewed, count: {gte: %d}, within: 3s}
 ---
 audience: change-%d
 when: {event: Product Viewed, where: {price: {gte: %d}}, within: lifetime}
-`, least, len(in.revisions), 100*len(in.revisions))
+`, least, in.edits, 100*in.edits)
 	parsed, err := rules.Parse("change.yaml", []byte(definition))
 	if err != nil {
 		in.t.Fatal(err)

@@ -2,6 +2,7 @@ package stored
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -23,6 +24,7 @@ type Installation struct {
 	Idle       audience.Millis                 // the session timeout
 	Revisions  map[uint64][]audience.Versioned // every rule set that was ever active
 	Levels     map[uint64]level.Level          // by revision; the default is the newest
+	Models     map[uint64]audit.Models         // by revision
 
 	Upgrades map[int][]audit.Upgrade // by partition
 	// Purged is the result of [Logs] from before the last purge, if there was one.
@@ -46,6 +48,8 @@ type Report struct {
 	Copies      int // of events, for entities
 	// OfEntities counts the transitions of entities, and EntitiesEdited those of them that an edit caused.
 	OfEntities, EntitiesEdited int
+	// Loads counts the revisions that change only rows. ByNews and BySilentLoad count their transitions.
+	Loads, ByNews, BySilentLoad int
 
 	Differences map[audit.DifferenceKind]int
 	Shown       []string // the first differences, as text
@@ -92,6 +96,12 @@ func Judge(ctx context.Context, nc *nats.Conn, in Installation) (*Report, error)
 	r := &Report{Differences: map[audit.DifferenceKind]int{}}
 	for p := range verdicts {
 		r.addPartition(p, &verdicts[p], logs[p], transitions[p], rejected[p])
+		r.addLoads(in.Models, logs[p], transitions[p])
+	}
+	for _, content := range in.Models {
+		if content.Load {
+			r.Loads++
+		}
 	}
 	slices.Sort(r.Delays)
 	return r, nil
@@ -124,7 +134,7 @@ func (in *Installation) audit(logs [][]audit.Message) ([]audit.Verdict, error) {
 	for p := range logs {
 		cfgs = append(cfgs, audit.Config{
 			Partition: p, Partitions: in.Partitions, Idle: in.Idle,
-			Revisions: in.Revisions, Levels: in.Levels, Upgrades: in.Upgrades[p],
+			Revisions: in.Revisions, Levels: in.Levels, Models: in.Models, Upgrades: in.Upgrades[p],
 		})
 		messages = append(messages, slices.Values(logs[p]))
 	}
@@ -165,6 +175,26 @@ func (r *Report) addPartition(p int, verdict *audit.Verdict, log []audit.Message
 		}
 	}
 	r.addDelays(log, transitions)
+}
+
+// addLoads counts the transitions that the loads in a log have caused.
+func (r *Report) addLoads(models map[uint64]audit.Models, log []audit.Message, transitions []transition) {
+	loads := make(map[uint64]bool) // by sequence
+	for i := range log {
+		var change struct{ Revision uint64 }
+		if log[i].Kind == subject.KindRules && json.Unmarshal(log[i].Payload, &change) == nil {
+			loads[log[i].Seq] = models[change.Revision].Load
+		}
+	}
+	for i := range transitions {
+		switch t := &transitions[i]; {
+		case !loads[t.Position.Seq]:
+		case t.Live():
+			r.ByNews++
+		default:
+			r.BySilentLoad++
+		}
+	}
 }
 
 func byTime(published []membership.Published) int {

@@ -1,0 +1,62 @@
+package e2e_test
+
+import (
+	"math/rand/v2"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/e2e/feed"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+// addModel makes a stored sync load a model during the run. The file changes at a random event of each stretch.
+func (k *killing) addModel() {
+	k.feed = feed.New(k.t, rand.New(rand.NewPCG(k.plan.seed, 3)))
+}
+
+// deployModel applies the model, its sync and its audiences together, and waits for the first load.
+func (k *killing) deployModel() {
+	if k.feed != nil {
+		mustRun(k.t, "apply", "--nats", k.url(), k.feed.Definitions())
+		k.awaitFeed()
+	}
+}
+
+// changeFeed changes the file at a random one of the events that have yet to be sent before a kill. A row goes or
+// returns with every third change.
+func (k *killing) changeFeed(kill int64) {
+	if k.feed == nil {
+		return
+	}
+	sent := k.load.sent.Load()
+	select {
+	case <-k.load.reached(sent + k.random.Int64N(max(kill-sent, 1))):
+	case <-k.node.Ended: // the caller reports it
+	}
+	if k.kills%3 == 1 {
+		k.feed.ChangeRows()
+	}
+	k.feed.Change()
+	if k.kills == 0 { // this kill follows a load at once; after it, a short stretch may end before the sync resumes
+		k.awaitFeed()
+	}
+}
+
+// finishFeed waits for the pending changes, and then for one more. Those may have undone each other.
+func (k *killing) finishFeed() {
+	if k.feed != nil {
+		k.awaitFeed()
+		k.feed.Change()
+		k.awaitFeed()
+	}
+}
+
+// awaitFeed waits until the model has the file's rows.
+func (k *killing) awaitFeed() {
+	conn, err := bus.Connect(k.t.Context(), bus.Config{URL: k.url()})
+	testutil.Must(k.t, err)
+	defer conn.Close()
+	testutil.Eventually(k.t, func() error {
+		_, err := k.feed.Loaded(k.t.Context(), conn)
+		return err
+	})
+}

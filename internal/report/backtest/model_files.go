@@ -31,15 +31,14 @@ func WithModelFiles(
 	tables, listed := make(model.Tables), make(map[string][]string)
 	for _, file := range files {
 		declared, sync := findModel(set, file.Name), syncOf(documents, file.Name)
-		table, columns, err := traitsync.ReadModelFile(ctx, file.Path, declared, sync, func(text string) { warn(file, text) })
+		table, source, err := traitsync.ReadModelFile(ctx, file.Path, declared, sync, func(text string) { warn(file, text) })
 		if err != nil {
 			return nil, nil, fmt.Errorf("--model %s: %w", file.Name, err)
 		}
 		if table.Len() == 0 {
 			return nil, nil, fmt.Errorf("--model %s: %s has no rows", file.Name, file.Path)
 		}
-		tables[file.Name], listed[file.Name] = table, columns
-		source := modelcolumns.Source{Columns: columns, IsText: func(column string) bool { return isTextColumn(table, column) }}
+		tables[file.Name], listed[file.Name] = table, source.Columns
 		found = append(found, modelcolumns.Check(set, file.Name, source)...)
 	}
 	return set.WithColumns(listed).WithRows(tables), found, nil
@@ -93,15 +92,4 @@ func syncOf(documents *control.Documents, name string) []byte {
 		}
 	}
 	return nil
-}
-
-// isTextColumn reports whether the first value of a column is text.
-func isTextColumn(table *model.Table, column string) bool {
-	for _, row := range table.All() {
-		if cell, present := model.DecodeRow(row)[column]; present {
-			_, isText := cell.(string)
-			return isText
-		}
-	}
-	return false
 }

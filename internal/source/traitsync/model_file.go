@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/control/modelcolumns"
 	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/modelload"
@@ -20,17 +21,17 @@ import (
 // the key is the column id, NAME_id, or the last name of one of the model's id paths.
 func ReadModelFile(
 	ctx context.Context, path string, declared *audience.Model, syncDocument []byte, warn func(string),
-) (table *model.Table, columns []string, err error) {
+) (table *model.Table, columns modelcolumns.Source, err error) {
 	from, err := modelFile(ctx, path, declared, syncDocument)
 	if err != nil {
-		return nil, nil, err
+		return nil, columns, err
 	}
 	reading, err := modelload.Read(ctx, from, nil, modelload.Size{})
 	if err != nil {
-		return nil, nil, err
+		return nil, columns, err
 	}
 	if reading.Table.Len() == 0 && reading.Bad > 0 {
-		return nil, nil, errAllBad(reading)
+		return nil, columns, errAllBad(reading)
 	}
 	for _, warning := range reading.Warnings {
 		warn(warning)
@@ -41,7 +42,7 @@ func ReadModelFile(
 	if reading.Bad > 0 {
 		warn(fmt.Sprintf("bad rows (%d) are left out: %s", reading.Bad, strings.Join(reading.Named, "; ")))
 	}
-	return reading.Table, reading.Columns, nil
+	return reading.Table, reading.Source(), nil
 }
 
 func errAllBad(reading *modelload.Reading) error {

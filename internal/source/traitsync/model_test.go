@@ -409,6 +409,19 @@ func TestSyncOfAModelNeedsItsDeclarationAndLevel(t *testing.T) {
 	}
 }
 
+func TestModelFileNeedsNoTypeForItsKeyOrDates(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "products.csv")
+	testutil.Must(t, os.WriteFile(path, []byte("id,price,released\n7,1.50,2027-01-02\n"), 0o600))
+	_, columns, err := ReadModelFile(t.Context(), path, &audience.Model{Name: "product"}, nil, func(string) {})
+	testutil.Must(t, err)
+	for column, want := range map[string]bool{"id": false, "price": true, "released": false} {
+		if got := columns.IsText(column); got != want {
+			t.Errorf("column %s is text: got %t, want %t", column, got, want)
+		}
+	}
+}
+
 func TestModelFileIsReadLikeItsSync(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "products.csv")

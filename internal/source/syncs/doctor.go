@@ -39,9 +39,16 @@ func (s *Status) finding(now time.Time) bus.Finding {
 	case s.Failures > 0 && s.LastRun != nil:
 		f.Found += fmt.Sprintf("; failed runs in a row: %d; the last error: %s", s.Failures, s.LastRun.Error)
 		f.Severity, f.Remedy = bus.Failure, "fix the cause, then run `usher schedules run "+s.Name+"`"
+	case stale && s.State == StateRunning && s.Model != "":
+		f.Found += "; its run on " + s.Node + " is overdue"
+		f.Severity = bus.Warning
+		f.Remedy = "a load waits for earlier changes, such as a backfill: see `usher status`; otherwise check the source for locks and slow queries"
 	case stale && s.State == StateRunning:
 		f.Found += "; its run on " + s.Node + " is overdue"
 		f.Severity, f.Remedy = bus.Warning, "check the source for locks and slow queries, and the nodes for lag"
+	case stale && s.Model != "": // a node has room for the runs of all models
+		f.Found += "; its run is overdue"
+		f.Severity, f.Remedy = bus.Failure, "start a node"
 	case stale:
 		f.Found += "; its run is overdue"
 		f.Severity, f.Remedy = bus.Failure, fmt.Sprintf("start a node, or see what occupies them with `usher schedules list`: each runs %d syncs at a time", runsMax)

@@ -1,6 +1,7 @@
 package syncs
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -34,5 +35,18 @@ func TestDoctorNoticesStaleSyncs(t *testing.T) {
 		if got := status.finding(now); got.Severity != c.want {
 			t.Errorf("%s: got %+v, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestDoctorSaysWhyAModelsRunIsOverdue(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2027, 1, 4, 2, 0, 0, 0, time.UTC)
+	status := Status{Name: "products", Model: "product", State: StateRunning, StaleAt: now.Add(-time.Hour)}
+	if got := status.finding(now); !strings.Contains(got.Remedy, "backfill") {
+		t.Errorf("got %+v, want the wait for a backfill", got)
+	}
+	status.State = StateQueued
+	if got := status.finding(now); got.Remedy != "start a node" {
+		t.Errorf("got %+v, want no word of other syncs", got)
 	}
 }

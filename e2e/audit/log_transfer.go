@@ -84,7 +84,7 @@ func decodeHead(payload string) (h head, err error) {
 	}
 	var writers []uint64
 	var contact map[string]any
-	if kind == erasureKind {
+	if kind == erasureKind || kind == ownedKind {
 		along.to = membership.UserKey(user)
 	}
 	if (kind == copyKind || kind == erasureKind) && err == nil {

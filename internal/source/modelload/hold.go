@@ -149,9 +149,14 @@ type watch struct {
 //
 // A fifth of the table is one. So is half of the rows on one side of where: if one product in twenty is sold out, a
 // feed that has everything in stock changes only 5% of the rows. New rows had no side.
+//
+// A table that grows by a fifth may be the repair of a truncated first load, however few of the new rows match.
 func (w watch) judge(from *model.Table, differences []model.Difference) string {
-	var changed, gained, lost int
+	var changed, gained, lost, added int
 	for _, d := range differences {
+		if d.Before == "" {
+			added++
+		}
 		was, is := true, true
 		if w.matches != nil {
 			was, is = w.matches(d.Before), w.matches(d.After)
@@ -169,6 +174,9 @@ func (w watch) judge(from *model.Table, differences []model.Difference) string {
 	}
 	if changed >= massMin && 5*changed > from.Len() {
 		return fmt.Sprintf("%d rows change in a table of %d", changed, from.Len())
+	}
+	if changed > 0 && added >= massMin && 5*added > from.Len() {
+		return fmt.Sprintf("%d rows are new in a table of %d", added, from.Len())
 	}
 	if max(gained, lost) < massMin {
 		return ""

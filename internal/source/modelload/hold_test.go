@@ -104,6 +104,20 @@ func TestMassChangesOfTriggersAudiencesAreFound(t *testing.T) {
 	}
 }
 
+func TestTheRestOfATruncatedFirstLoadIsHeld(t *testing.T) {
+	t.Parallel()
+	truncated := products(t, 500, 10)
+	soldOut := edit{500, 601, "in_stock", false}.of(t, truncated)
+	oneInStock := edit{600, 601, "in_stock", true}.of(t, soldOut)
+	triggers := []membership.AudienceKey{"stocked"}
+	if got := MassChanges(shopRules(t), "product", triggers, truncated, oneInStock); len(got) != 1 {
+		t.Errorf("with one new row that matches: got %q, want a mass change", got)
+	}
+	if got := MassChanges(shopRules(t), "product", triggers, truncated, soldOut); got != nil {
+		t.Errorf("without one: got %q, want no mass change", got)
+	}
+}
+
 func TestEmptiedColumnsThatRulesReadAreFound(t *testing.T) {
 	t.Parallel()
 	set := shopRules(t)

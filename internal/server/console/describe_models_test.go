@@ -18,7 +18,7 @@ func TestModelsInWords(t *testing.T) {
 	for _, c := range []struct{ when, want string }{
 		{
 			"{model: account, id: {trait: account_id}, where: {plan: {neq: pro}, ends: {within_next: 3d}}}",
-			"have an account (identified by the trait account_id) where ends is within the next 3 days and plan is not pro",
+			"have an account (identified by the trait account_id) where plan is not pro and ends is within the next 3 days",
 		},
 		{
 			"{model: product, id: {last: sku, of: Viewed, where: {sku.stock: 0}, since: Ordered, keep: 20, within: 30d}, where: {stock: {gt: 0}}}",

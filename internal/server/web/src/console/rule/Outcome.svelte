@@ -28,7 +28,7 @@
       <div><dt>members, before → after</dt><dd class="figure">{about(moves.members)} → {about(moves.members + moves.enter - moves.leave)}</dd></div>
     </dl>
     {#each (f.unloaded ?? []).filter((u) => u.audience === draft.key) as { model, columns } (model)}
-      <p class="also">These figures will change: no load of the model {model} has brought {columns.join(', ')} yet.</p>
+      <p class="also">These figures will change: no load of the model {model} has brought {columns?.join(', ') || 'rows'} yet.</p>
     {/each}
     {#if moves.delayed}
       <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They get no message.</p>

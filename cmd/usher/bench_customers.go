@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (schedule, pages and subscribers only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			" (schedule, pages, subscribers and models only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
 			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
@@ -56,7 +56,7 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	}
 	if !f.Changed("rows") {
 		s.Rows = slices.DeleteFunc(all, func(row string) bool {
-			onlyIfNamed := row == bench.RowSchedule || row == bench.RowPages || row == bench.RowSubscribers
+			onlyIfNamed := slices.Contains([]string{bench.RowSchedule, bench.RowPages, bench.RowSubscribers, bench.RowModels}, row)
 			return onlyIfNamed || (row == bench.RowRolling && !nodesGiven)
 		})
 	}
@@ -137,6 +137,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	if slices.Contains(r.Settings.Rows, bench.RowSubscribers) {
 		audiences += " and eight for subscribers"
 	}
+	if slices.Contains(r.Settings.Rows, bench.RowModels) {
+		audiences += " and three for a model"
+	}
 	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified",
 		count(r.Settings.Customers, "customer"), audiences)
 	term.print("")
@@ -188,9 +191,28 @@ func printCustomerNotes(term *terminal, r *bench.CustomerReport) {
 			term.print("A page has its memberships after %.1f ms (p99: %.1f ms), and adds %.1f ms of CPU.", row.Pages.P50, row.Pages.P99, cpu)
 		}
 	}
-	if last := &r.Rows[len(r.Rows)-1]; last.Events > 0 {
+	printModelNotes(term, r.Rows)
+	if last := &r.Rows[len(r.Rows)-1]; last.Name == bench.RowVisits {
 		events := float64(last.Events)
 		term.print("Visits, with 100 more audiences: %s, %.0f a second, %.0f µs of CPU each.", count(last.Events, "event"), events/last.Seconds, 1e6*last.CPUSeconds/events)
 	}
 	term.print("Memory is the peak. CPU includes the live events, and the background work that an operation leaves behind.")
+}
+
+func printModelNotes(term *terminal, rows []bench.Row) {
+	var withColumn float64 // µs per event
+	for i := range rows {
+		switch row := &rows[i]; {
+		case row.AddedHeapBytes > 0:
+			term.print("%s: a node's live heap is %.0f MB larger than before the first load.", row.Title, float64(row.AddedHeapBytes)/1e6)
+		case row.Name == bench.RowColumnInEvent:
+			withColumn = 1e6 * row.CPUSeconds / float64(row.Events)
+		case row.Name == bench.RowColumnInModel:
+			withLookup := 1e6 * row.CPUSeconds / float64(row.Events)
+			term.print("An event with a look-up takes %.1f µs of CPU, and one with the column %.1f µs: %.2f times as much.",
+				withLookup, withColumn, withLookup/withColumn)
+		case row.Entries > 0:
+			term.print("%s: exactly the %s entered.", row.Title, count(row.Entries, "expected viewer"))
+		}
+	}
 }

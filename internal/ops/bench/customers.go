@@ -28,13 +28,14 @@ const (
 
 	RowSubscribers = "subscribers" // subscribers load the members; every customer enters seven more audiences
 	RowSchedule    = "schedule"    // a sale starts and ends for every customer
+	RowModels      = "models"      // a stored sync loads products, events look them up, and prices drop for stored viewers
 )
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
 	return []string{
 		RowSchedule, RowExits, RowReturning, RowPages, RowSubscribers,
-		RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits,
+		RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowModels, RowVisits,
 	}
 }
 
@@ -102,6 +103,10 @@ type Row struct {
 	// AddedMemoryBytes is MemoryBytes less the memory at the row's start.
 	AddedMemoryBytes int64   `json:"addedMemoryBytes"`
 	Processes        []Usage `json:"processes"`
+	// AddedHeapBytes is the most by which a node's live heap has grown since before a model's first load.
+	AddedHeapBytes int64 `json:"addedHeapBytes,omitempty"`
+	// Entries is the number of users whom a load has made enter.
+	Entries int `json:"entries,omitempty"`
 	// CommandMemoryBytes is the peak resident memory of the operator's command.
 	CommandMemoryBytes int64 `json:"commandMemoryBytes,omitempty"`
 	// Preview is the part of an edit's Seconds and CPUSeconds before its revision was stored.

@@ -48,9 +48,6 @@ func (in *installation) exitOperations() []operation {
 		return inOrder(in.updating(1, `"ends":"`+ends+`"`), in.coolDown, wait)
 	}
 	prepareEdit := func() error { return inOrder(in.updating(2, `"overdue":true`), in.coolDown) }
-	after := func(prepare func() error) func(func() error) error {
-		return func(measure func() error) error { return inOrder(prepare, measure) }
-	}
 	return []operation{
 		{
 			name: "exits-traits", title: "Old members exit by a sync", option: RowExits, around: after(in.coolDown),

@@ -38,6 +38,11 @@ type installation struct {
 
 // prepareProcesses names the nodes, and starts the separate servers if there are any.
 func (in *installation) prepareProcesses() error {
+	if in.measuresModels() {
+		if err := os.Mkdir(in.exportsDir(), 0o700); err != nil {
+			return err
+		}
+	}
 	for i := range max(in.Nodes, 1) {
 		name := fmt.Sprintf("node-%d", i+1)
 		in.nodes = append(in.nodes, &measured{name: name, dir: filepath.Join(in.dir, name)})
@@ -113,6 +118,13 @@ func (in *installation) definitions(text string) string {
 func (in *installation) applying(text string) func() error {
 	return func() error {
 		return in.operate("apply", "--yes", "--wait", "0", in.definitions(text))
+	}
+}
+
+// deploying returns a step that applies definitions without a preview, and waits for their effect.
+func (in *installation) deploying(text string) func() error {
+	return func() error {
+		return in.operate("apply", "--count=false", "--yes", "--wait", "24h", in.definitions(text))
 	}
 }
 

@@ -119,6 +119,9 @@ func (in *installation) serveArguments(i int) []string {
 	if in.measuresPages() {
 		args = append(args, "--gateway", anyPort)
 	}
+	if in.measuresModels() {
+		args = append(args, "--sync-directory", "exports="+in.exportsDir(), "--http", anyPort, "--pprof")
+	}
 	if in.embeds(i) {
 		return append(args, "--data", "data", "--listen", "127.0.0.1:0")
 	}

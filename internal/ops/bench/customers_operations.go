@@ -66,8 +66,14 @@ func (in *installation) operations() []operation {
 		{name: RowRolling, title: "Rolling restart, 100 returning/s", option: RowRolling, run: in.settled(func(row *Row) error {
 			return in.sending(fastArrivals, customers, &row.First, func() error { return timed(row, in.restartEach) })
 		})},
+	}, in.modelOperations(), []operation{
 		{name: RowVisits, title: "Visits of six events, with saves", option: RowVisits, run: in.visits, around: in.withAllAudiences},
 	})
+}
+
+// after returns an [operation.around] with a step that precedes the row.
+func after(prepare func() error) func(measure func() error) error {
+	return func(measure func() error) error { return inOrder(prepare, measure) }
 }
 
 // inOrder runs steps until one fails.

@@ -16,10 +16,7 @@ const (
 
 // withAllAudiences adds the audiences of [Run], so that a visit's events cost as much to evaluate as there.
 func (in *installation) withAllAudiences(measure func() error) error {
-	add := func() error {
-		return in.operate("apply", "--count=false", "--yes", "--wait", "24h", in.definitions(workload.Audiences))
-	}
-	return inOrder(add, in.settle, measure)
+	return inOrder(in.deploying(workload.Audiences), in.settle, measure)
 }
 
 // visits sends the visits of stored customers at full speed. It ends by stopping the nodes, which makes them save

@@ -21,16 +21,20 @@ func newGet(term *terminal) *cobra.Command {
 	var flags targetFlags
 	var output string
 	cmd := &cobra.Command{
-		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME | cap:NAME]",
+		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME | cap:NAME | model:NAME]",
 		Short: "List or show the active definitions",
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. One with a schedule has its dates, and outside them the
 status scheduled or ended. -o yaml and -o json print definitions that apply can
 read, with defaults written out and without comments. They include the stored
-destinations and syncs; name one as destination/NAME or sync/NAME.`,
+destinations and syncs; name one as destination/NAME or sync/NAME.
+
+A model is shown with its columns, size and last load. usher inspect shows one
+of its rows.`,
 		Example: `  usher get
   usher get high-intent -o yaml
   usher get destination/reminder
+  usher get model:product
   usher get -o yaml > backup.yaml`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,6 +72,9 @@ func get(ctx context.Context, term *terminal, in admin.Installation, query *admi
 		printTable(ctx, term, in, listing)
 	} else if err := printDocuments(term, listing.Documents, query.Format); err != nil {
 		return err
+	}
+	if query.Name != "" && len(listing.Documents) == 1 && listing.Documents[0].Model != nil {
+		sayModel(term, listing.Documents[0].Model)
 	}
 	sayMissedStart(term, listing)
 	sayHistoryUnknown(term, listing.HistoryError)
@@ -122,6 +129,7 @@ func printTable(ctx context.Context, term *terminal, in admin.Installation, list
 		}
 		term.print("%-*s %-8d %-9s %7s  %s", audienceWidth, d.Key, d.Version, status, members, name)
 	}
+	printModels(term, modelsOf(listing))
 	if sizes, err := in.Sizes(ctx); err == nil {
 		printQuiet(term, listing.Documents, sizes.Quiet)
 	}

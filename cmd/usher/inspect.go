@@ -14,30 +14,45 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 func newInspect(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "inspect KEY",
-		Short: "Show a user's state",
+		Use:   "inspect KEY | model:NAME ID",
+		Short: "Show a user's state, or a row of a model",
 		Long: `Show the state of the user KEY (a user id or anonymous id): traits, session,
 attributes, memberships and the state of each condition.
 
 It also names the node that owns the user, and says whether the user's actor is
 active there. An inactive user is loaded by their next event or deadline.
-Inspecting a user does not make them active.`,
+Inspecting a user does not make them active.
+
+With model:NAME and an id, it shows the current row of that model.`,
 		Example: `  usher inspect u_42
-  usher inspect u_42 --json | jq .traits`,
-		Args:    cobra.ExactArgs(1),
+  usher inspect u_42 --json | jq .traits
+  usher inspect model:product 42`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if namesRow(args) {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		PreRunE: func(_ *cobra.Command, args []string) error { return checkKey(args[0]) },
 	}
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		if namesRow(args) {
+			return inspectRow(ctx, term, nc, control.ParseRef(args[0]).Name, args[1])
+		}
 		answer, err := node.Inspect(ctx, nc, membership.UserKey(args[0]))
 		if err != nil {
 			return err
+		}
+		if answer.Seq == 0 && namesModel(args[0]) {
+			term.say("to see a row of a model, add its id: usher inspect %s ID", oneLine(args[0]))
 		}
 		return printResult(term, answer, printInspection)
 	})

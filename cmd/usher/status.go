@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/report/models"
 )
 
 func newStatus(term *terminal) *cobra.Command {
@@ -38,16 +39,19 @@ when a node joins, and exclude nodes that have left or do not respond.`,
 		}
 		s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
 		consumers := listConsumers(ctx, term, nc, s.DurableConsumers)
+		loaded := listModels(ctx, term, nc, s.Syncs)
 		if term.asJSON {
 			return term.object(struct {
 				*node.ClusterStatus
 				Consumers []destination.Consumer `json:"consumers,omitempty"`
-			}{s, consumers})
+				Models    []models.Status        `json:"models,omitempty"`
+			}{s, consumers, loaded})
 		}
 		printCluster(term, s)
 		printDestinationStatus(term, s.Destinations)
 		printConsumerStatus(term, consumers)
 		printSyncStatus(term, s.Syncs)
+		printModels(term, loaded)
 		return nil
 	})
 }

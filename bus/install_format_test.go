@@ -16,7 +16,7 @@ func TestRecordFormats(t *testing.T) {
 		as     any
 	}{
 		{`{"revision":1,"digest":"d","initial":23,"evaluation":23,"legacyEnds":[{"seq":2,"time":3}],"wholeEnds":[{"seq":4,"time":5}]}`, &headRecord{}},
-		{`{"revision":1,"evaluation":7,"digest":"d","audiences":[{"key":"a","version":2,"digest":"e"}],"placeholders":["guest"],"forgetAnonymous":6,"forgetBlank":4,"channels":[{"name":"sms","address":"phone","consent":"texts","region":"US"}],"interim":{"follows":2,"pending":3},"parts":["p"],"then":{"revision":2},"sessions":{"since":60008,"groups":"AB","oldest":8}}`, &manifestRecord{}},
+		{`{"revision":1,"evaluation":7,"digest":"d","audiences":[{"key":"a","version":2,"digest":"e"}],"placeholders":["guest"],"forgetAnonymous":6,"forgetBlank":4,"channels":[{"name":"sms","address":"phone","consent":"texts","region":"US"}],"models":[{"name":"product","columns":["id"],"version":1,"rows":2,"bytes":30,"loadedAt":"2027-01-01T00:00:00Z","load":"1-2-A"}],"interim":{"follows":2,"pending":3},"parts":["p"],"then":{"revision":2},"sessions":{"since":60008,"groups":"AB","oldest":8},"previous":4,"edit":5,"news":true}`, &manifestRecord{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4}`, &Installation{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4,"checked":true}`, &installationRecord{}},
 	} {

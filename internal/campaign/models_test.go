@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -24,13 +23,17 @@ func rowRulesWith(t *testing.T, fields string) *RowRules {
 - {audience: a, %[2]s}
 `, onTrial, fields)
 	definitions, err := rules.Parse("a.yaml", []byte(text))
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var versioned []audience.Versioned
 	for _, d := range definitions {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 	}
 	set, err := rules.Compile(1, versioned)
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return NewRowRules(set)
 }
 

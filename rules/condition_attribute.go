@@ -78,7 +78,7 @@ func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed a
 		return cmp.Or(e.failure(l.attribute.value), "it is not true")
 	}
 	if l.attribute.inline {
-		return "a matching row"
+		return e.missingRow(l.attribute.value.rows)
 	}
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }

@@ -113,6 +113,19 @@ func (e *Evaluator) currentRows(x *expression) valueResult {
 	return y
 }
 
+// missingRow says what a false model condition lacks.
+func (e *Evaluator) missingRow(source *rowSource) string {
+	const shown = 3
+	switch ids := countedIDs(e.evaluate(source.id).value); {
+	case len(ids) == 0:
+		return "an id to look up"
+	case len(ids) > shown:
+		return fmt.Sprintf("a matching row for one of %d ids, such as %.40q", len(ids), ids[:shown])
+	default:
+		return fmt.Sprintf("a matching row for %.40q", ids)
+	}
+}
+
 // countedIDs returns the distinct ones among the first [audience.ModelIDsMax] ids of a value.
 func countedIDs(x any) (ids []string) {
 	v, seen := valueOf(x), 0

@@ -37,6 +37,9 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 	l := linter{idle: idle, meaning: meaning, byKey: make(map[membership.AudienceKey]*Definition, len(defs)), known: make(map[membership.AudienceKey]analysis)}
 	for _, d := range defs {
 		l.byKey[d.Audience] = d
+		if d.Model != nil {
+			l.models = append(l.models, d.Model)
+		}
 	}
 	for _, d := range defs {
 		l.current = d.Scope
@@ -62,6 +65,7 @@ type linter struct {
 	idle    Millis
 	meaning Meaning
 	byKey   map[membership.AudienceKey]*Definition
+	models  []*Model
 	known   map[membership.AudienceKey]analysis // of when, by audience
 	found   Diagnostics
 	begun   int // len(found) before the current condition

@@ -16,6 +16,7 @@ func (l *linter) intent(d *Definition) {
 		for _, m := range c.Events() {
 			l.futureDates(m.Where)
 			l.callTraits(m, m.CELAt, "", m.CEL)
+			l.columnInCEL(m.CELAt, m.CEL)
 			for _, w := range m.Where {
 				l.callTraits(m, w.Place, w.Path, "")
 			}
@@ -25,6 +26,7 @@ func (l *linter) intent(d *Definition) {
 			l.sharedReset(c.Per, c.Since)
 		case *Aggregate:
 			l.callTraits(&c.Match, c.Place, c.Property, c.Formula)
+			l.columnInCEL(c.FormulaAt, c.Formula)
 			if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
 				l.sharedReset(c.Per, c.Since)
 			}
@@ -181,12 +183,15 @@ func (l *linter) position(at Place, path string) {
 func (l *linter) unfilteredRows(c *Aggregate) {
 	for end, char := range c.Property {
 		list := c.Property[:end]
-		if char != '.' || segmentObject(list) {
+		if char != '.' || segmentObject(list) || l.modelOf(list) != nil {
 			continue
 		}
 		if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return w.Path == list || strings.HasPrefix(w.Path, list+".") }) {
-			l.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind),
-				fmt.Sprintf(`to take only some rows, write %s: {formula: "properties.%s.filter(row, ...).map(row, row%s)"}`, c.Kind, list, c.Property[end:]))
+			remedy := fmt.Sprintf(`to take only some rows, write %s: {formula: "properties.%s.filter(row, ...).map(row, row%s)"}`, c.Kind, list, c.Property[end:])
+			if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return l.modelOf(w.Path) != nil }) || l.modelOf(c.Property) != nil {
+				remedy = "to keep its rows apart, group them with per" // a formula cannot read a model
+			}
+			l.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind), remedy)
 			l.assuming(PathHasList)
 			return
 		}

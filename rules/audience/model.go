@@ -2,6 +2,7 @@ package audience
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -125,6 +126,55 @@ func (c *checkedSet) overlappingIDs(d *Definition, models []*Model) {
 			}
 		}
 	}
+}
+
+// modelOf returns the model that covers a path of an event, or nil.
+func (l *linter) modelOf(path string) *Model {
+	if i := slices.IndexFunc(l.models, func(m *Model) bool { return m.Covers(path) }); i >= 0 {
+		return l.models[i]
+	}
+	return nil
+}
+
+// celPath matches a chain of names in CEL, and the parenthesis that makes its last name a method.
+var celPath = regexp.MustCompile(`(\w+(?:\.\??\w+)+)\s*(\(?)`)
+
+// columnInCEL warns about an expression that continues past an id path. CEL sees the event as it was sent.
+func (l *linter) columnInCEL(at Place, expression string) {
+	for _, chain := range celPath.FindAllStringSubmatch(expression, -1) {
+		names := strings.Split(strings.ReplaceAll(chain[1], "?", ""), ".")
+		if chain[2] != "" {
+			names = names[:len(names)-1]
+		}
+		for _, m := range l.models {
+			if path := m.pathPastID(names); path != "" {
+				l.reportLeniently(at, fmt.Sprintf("CEL reads %s from the event as it was sent, not from model %s", chain[1], m.Name),
+					fmt.Sprintf("to read the model, write the path %s without CEL", path))
+				return
+			}
+		}
+	}
+}
+
+// pathPastID returns the path that a chain of names in CEL stands for, if it continues past an id path. The chain may
+// start at a row of a list: with the id path products.sku, p.sku.price stands for products.sku.price.
+func (m *Model) pathPastID(names []string) string {
+	rest := strings.Join(names[1:], ".")
+	for _, id := range m.IDs {
+		list, field := "", id
+		switch dot := strings.LastIndexByte(id, '.'); {
+		case strings.HasPrefix(id, names[0]+"."): // as with context
+			list, field = id[:len(names[0])+1], id[len(names[0])+1:]
+		case names[0] != "properties" && dot > 0:
+			list, field = id[:dot+1], id[dot+1:]
+		case names[0] != "properties":
+			continue
+		}
+		if strings.HasPrefix(rest, field+".") {
+			return list + rest
+		}
+	}
+	return ""
 }
 
 func schemaModel() schema {

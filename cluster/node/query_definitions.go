@@ -88,12 +88,28 @@ func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Ver
 	if set := n.activeRules(revision); set != nil {
 		return set.Definitions(), nil
 	}
+	all, err := n.storedDefinitions(ctx, revision)
+	return slices.DeleteFunc(all, func(d audience.Versioned) bool { return !d.IsAudience() }), err
+}
+
+// definitionsAndInputs is like [Node.Definitions], but also returns the attributes and models that audiences can read.
+func (n *Node) definitionsAndInputs(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
+	set := n.activeRules(revision)
+	if set == nil {
+		return n.storedDefinitions(ctx, revision)
+	}
+	all := slices.Concat(set.Definitions(), set.Attributes())
+	for _, m := range set.Models() {
+		all = append(all, audience.Versioned{Definition: &audience.Definition{Audience: audience.ModelKey(m.Name), Model: m}})
+	}
+	return all, nil
+}
+
+func (n *Node) storedDefinitions(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
 	manifest, definitions, err := n.conn.Definitions().Revision(ctx, revision)
-	all := make([]audience.Versioned, 0, len(definitions))
+	all := make([]audience.Versioned, len(definitions))
 	for i, d := range definitions {
-		if d.IsAudience() {
-			all = append(all, audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
-		}
+		all[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
 	}
 	return all, err
 }

@@ -17,8 +17,8 @@ func (s *services) whyQuery() api.Query {
 		Description: "It covers the stored triggers, each in one sentence about the person's latest activity.",
 	}, func(ctx context.Context, r *why.Request) (*why.Report, error) {
 		reader := why.Reader{
-			Destinations: s.node.destinations, Logs: s.logs, Definitions: s.node.Definitions, Newest: s.node.conn.Definitions().Newest,
-			Level: s.node.conn.Definitions().Level, Replays: &s.replays,
+			Destinations: s.node.destinations, Logs: s.logs, Definitions: s.node.definitionsAndInputs,
+			Newest: s.node.conn.Definitions().Newest, Level: s.node.conn.Definitions().Level, Replays: &s.replays,
 			Inspect: func(ctx context.Context, key membership.UserKey) (*actors.Inspection, error) {
 				return call[actors.Inspection](ctx, s.routed(inspectRoute()), keyRequest{key})
 			},

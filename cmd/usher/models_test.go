@@ -1,10 +1,14 @@
 package main
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestCommandsShowAModel(t *testing.T) {
@@ -47,4 +51,39 @@ func TestCommandsShowAModel(t *testing.T) {
 			t.Errorf("usher %s: exit code %d, want %d and %s\n%s%s", step.command, code, step.code, step.want, out, said)
 		}
 	}
+}
+
+func TestWhyAndExplainNameAModel(t *testing.T) {
+	t.Parallel()
+	table := write(t, "products.csv", "id,stock\n7,0\n")
+	receiver := discardingReceiver(t)
+	i := serveForTest(t, "--sync-directory", "exports="+filepath.Dir(table), "--destination-allow-private", strings.TrimPrefix(receiver, "http://"))
+	run := func(args ...string) string {
+		out, _ := mustRun(t, append(args, "--nats", i.url)...)
+		return out
+	}
+	run("apply", "--yes", write(t, "shop.yaml", `
+- {model: product, id: product_id}
+- {sync: products, model: product, directory: exports, path: products.csv, key: id, types: {stock: number}}
+- {attribute: restocked, value: {model: product, id: {last: product_id, of: Viewed, within: 1d}, where: {stock: {gt: 0}}, columns: [id]}}
+- {audience: back, max_entries: {count: 1, per: day}, when: {attribute: restocked, exists: true}}
+- {audience: stocked, when: {model: product, id: {last: product_id, of: Viewed, within: 1d}, where: {stock: {gt: 0}}}}
+- {destination: mail, audience: back, mode: trigger, url: "`+receiver+`"}
+`))
+	run("schedules", "run", "products")
+	run("publish", "ann", `{"type":"track","event":"Viewed","properties":{"product_id":7}}`)
+	expect := func(want string, args ...string) {
+		t.Helper()
+		testutil.Eventually(t, func() error {
+			if got := run(args...); !strings.Contains(got, want) {
+				return fmt.Errorf("got %s, want %q", got, want)
+			}
+			return nil
+		})
+	}
+	expect(`a matching row for ["7"]`, "explain", "stocked", "ann")
+	expect("an id to look up", "explain", "stocked", "bob")
+	testutil.Must(t, os.WriteFile(table, []byte("id,stock\n7,1\n"), 0o600))
+	run("schedules", "run", "products", "--accept")
+	expect("a silent load of model product", "why", "ann")
 }

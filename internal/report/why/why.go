@@ -85,7 +85,7 @@ type Reader struct {
 	Logs         *journal.Journal
 	Inspect      func(context.Context, membership.UserKey) (*actors.Inspection, error)
 	Explain      func(context.Context, past.Question) (*membership.Explanation, error)
-	// Definitions returns the audiences of a revision, and Newest the last stored revision.
+	// Definitions returns the audiences, attributes and models of a revision, and Newest the last stored revision.
 	Definitions func(ctx context.Context, revision uint64) ([]audience.Versioned, error)
 	Newest      func(context.Context) (uint64, error)
 	// Level returns the installation's level.
@@ -140,7 +140,7 @@ func (r *Reader) campaigns(ctx context.Context, only membership.AudienceKey, ent
 	if err != nil {
 		return nil, err
 	}
-	if only != "" && find(definitions, only) == nil {
+	if d := find(definitions, only); only != "" && (d == nil || !d.IsAudience()) {
 		return nil, actors.ErrAudience
 	}
 	statuses, err := r.Destinations.Statuses(ctx)

@@ -92,7 +92,7 @@ func MassChanges(set *rules.RuleSet, name string, audiences []membership.Audienc
 			}
 			w := watch{matches: read.Matches, cells: comparedCells(&read, comparisonsOf(definitions, key))}
 			if change := w.judge(from, differences); change != "" {
-				found = append(found, fmt.Sprintf("audience %s has a trigger, and for its %s, %s", key, read.Label, change))
+				found = append(found, fmt.Sprintf("for audience %s, which has a trigger, %s", key, change))
 				break
 			}
 		}
@@ -172,11 +172,11 @@ func (w watch) judge(from *model.Table, differences []model.Difference) string {
 			lost++
 		}
 	}
+	if changed > 0 && added >= massMin && 5*added > from.Len() {
+		return fmt.Sprintf("the table of %d rows gains %d", from.Len(), added)
+	}
 	if changed >= massMin && 5*changed > from.Len() {
 		return fmt.Sprintf("%d rows change in a table of %d", changed, from.Len())
-	}
-	if changed > 0 && added >= massMin && 5*added > from.Len() {
-		return fmt.Sprintf("%d rows are new in a table of %d", added, from.Len())
 	}
 	if max(gained, lost) < massMin {
 		return ""

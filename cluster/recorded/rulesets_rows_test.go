@@ -92,9 +92,9 @@ func TestPreviewReadsTheRowsThatTheChangeWill(t *testing.T) {
 	}{{"acme", acmeFans, 2}, {"available", available, 1}} {
 		f := s.count(s.preview(c.draft))
 		s.Apply(c.draft)
-		got, real := f.Moves(c.key).Enter, s.members(c.key)
-		if got != c.want || real != c.want || !slices.Equal(f.Conditions, []int{c.want}) || f.Unloaded != nil {
-			t.Errorf("%s: got %+v, and %d real members; want %d entries", c.key, f, real, c.want)
+		got, live := f.Moves(c.key).Enter, s.members(c.key)
+		if got != c.want || live != c.want || !slices.Equal(f.Conditions, []int{c.want}) || f.Unloaded != nil {
+			t.Errorf("%s: got %+v, and %d live members; want %d entries", c.key, f, live, c.want)
 		}
 	}
 

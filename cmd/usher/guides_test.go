@@ -16,7 +16,7 @@ var (
 	// guideStep matches a block of YAML with its indentation, or a published event with its key.
 	guideStep = regexp.MustCompile("(?s)( *)```yaml\n(.*?) *```|usher publish (\\S+) '([^']*)'")
 	// wholeDocument matches the start of a document, unlike lines to add to one, or another program's configuration.
-	wholeDocument = regexp.MustCompile(`^(- \{)?(audience|attribute|entity|consent|channel|destination|sync):`)
+	wholeDocument = regexp.MustCompile(`^(- \{)?(audience|attribute|entity|model|consent|channel|destination|sync):`)
 	guideSecret   = regexp.MustCompile(`\$\{secret:([\w-]+)\}`)
 	guideEndpoint = regexp.MustCompile(`https://[a-z.]+\.example|http://127\.0\.0\.1:9000`)
 )

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -129,7 +130,7 @@ func TestCompleteFilesAreRefusedWithoutAnInstallation(t *testing.T) {
 		documents, err := kinds.Parse(map[string][]byte{"a.yaml": []byte(text)})
 		testutil.Must(t, err)
 		line := 0
-		if found, refused := documents.CheckComplete().(audience.Diagnostics); refused {
+		if found := (audience.Diagnostics{}); errors.As(documents.CheckComplete(), &found) {
 			line = found[0].Line
 		}
 		if line != wantLine {

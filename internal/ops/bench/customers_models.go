@@ -196,7 +196,7 @@ func (in *installation) liveHeap(n *measured) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	profile, err := io.ReadAll(response.Body)
 	if err != nil {
 		return 0, err

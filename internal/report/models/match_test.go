@@ -36,7 +36,8 @@ func TestAnEventIsUnmatchedIfOneOfItsIDsFindsNoRow(t *testing.T) {
 
 func TestTheExamplesAreOneIDInTwoForms(t *testing.T) {
 	t.Parallel()
-	for sent, stored := range map[string]string{"007": "7", "7": "007", "7.0": "7", "SKU-7": "7", "7 ": "gid://shop/7", "Boot": "boot"} {
+	for _, ids := range [][2]string{{"007", "7"}, {"7", "007"}, {"7.0", "7"}, {"SKU-7", "7"}, {"7 ", "gid://shop/7"}, {"Boot", "boot"}} {
+		sent, stored := ids[0], ids[1]
 		var s models.Sample
 		s.Add("id", "View", []string{"more frequent"})
 		s.Add("id", "View", []string{"more frequent"})

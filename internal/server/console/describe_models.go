@@ -86,10 +86,10 @@ func describeProductFormula(c *audience.Formula) string {
 	if filter != "" {
 		filter = "," + filter
 	}
-	if listedCartFormula.MatchString(c.Value.Formula) {
+	if listedCartFormula.MatchString(c.Formula) {
 		return "have a product in their cart that the model " + products.Model + " lists" + filter
 	}
-	match := priceDropFormula.FindStringSubmatch(c.Value.Formula)
+	match := priceDropFormula.FindStringSubmatch(c.Formula)
 	viewed, ok := namedSource(c, "viewed_prices").(*audience.Aggregate)
 	if match == nil || !ok || viewed.Kind != audience.Min {
 		return ""

@@ -29,8 +29,8 @@ type Cost struct {
 	Nanoseconds float64                `json:"nanoseconds"` // per event, on one processor
 	Bytes       float64                `json:"bytes"`       // stored per user
 	Changes     float64                `json:"changes"`     // entries and exits per 1,000 events
-	// Unloaded is set if the audience was measured without rows that it needs.
-	Unloaded []Unloaded `json:"unloaded,omitempty"`
+	// Unloaded is set if the audience was measured without rows that it needs. A pointer keeps Cost comparable.
+	Unloaded *[]Unloaded `json:"unloaded,omitempty"`
 }
 
 const (
@@ -67,7 +67,10 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		return nil, err
 	}
 	config := SessionConfig(&r.Settings)
-	c := &Cost{Audience: key, Unloaded: UnloadedOf(with, key)}
+	c := &Cost{Audience: key}
+	if unloaded := UnloadedOf(with, key); unloaded != nil {
+		c.Unloaded = &unloaded
+	}
 	full, bare := measureCost(with, config, tried, key), measureCost(without, config, tried, key)
 	if slices.ContainsFunc(with.ModelReads(key), func(read model.Read) bool { return read.ID != "" }) {
 		full.took += timeDecoding(with, tried) // an event looks its row up when it is decoded

@@ -67,7 +67,10 @@ func printCosts(ctx context.Context, term *terminal, nc *nats.Conn, names []stri
 		if err := term.result(c, "%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes); err != nil {
 			return err
 		}
-		for _, u := range c.Unloaded {
+		if c.Unloaded == nil {
+			continue
+		}
+		for _, u := range *c.Unloaded {
 			term.say("%s can cost more: %s", u.Audience, u)
 		}
 	}

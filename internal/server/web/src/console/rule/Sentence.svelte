@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { live } from '../live.svelte'
   import { number } from '../words'
   import { nouns } from '../nouns'
   import { zoneInScope } from '../timing/zone'
@@ -44,7 +45,7 @@
   let recorded = $state.raw<RecordedFinding[]>([])
   $effect(() => {
     recorded = [] // each edit is of the whole earlier text
-    if (valid) return compareWithRecorded(draft.text, (findings) => (recorded = findings))
+    if (valid && live.lost === undefined) return compareWithRecorded(draft.text, (findings) => (recorded = findings))
   })
 
   /** The findings about a line, or without one the others. A blank explains its line's errors, but not a warning, with which the draft can be applied. */

@@ -1,7 +1,10 @@
 package e2e_test
 
 import (
+	"context"
+	"errors"
 	"math/rand/v2"
+	"time"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/feed"
@@ -17,7 +20,7 @@ func (k *killing) addModel() {
 func (k *killing) deployModel() {
 	if k.feed != nil {
 		mustRun(k.t, "apply", "--nats", k.url(), k.feed.Definitions())
-		k.awaitFeed()
+		mustRun(k.t, "schedules", "run", "brands", "--nats", k.url()) // it ends when the load is complete
 	}
 }
 
@@ -56,7 +59,22 @@ func (k *killing) awaitFeed() {
 	testutil.Must(k.t, err)
 	defer conn.Close()
 	testutil.Eventually(k.t, func() error {
-		_, err := k.feed.Loaded(k.t.Context(), conn)
-		return err
+		if _, err := k.feed.Loaded(k.t.Context(), conn); err != nil {
+			return errors.Join(err, endRest(k.t.Context(), conn))
+		}
+		return nil
 	})
+}
+
+// endRest lets the next load begin. The rest after a load is four times its sweep, which takes minutes on a busy
+// machine. A turn that lasts no longer than a lease may still be in use, and stays.
+func endRest(ctx context.Context, conn *bus.Conn) error {
+	const lease = 10 * time.Second
+	var turn struct{ Until time.Time }
+	turns := conn.Records("model-turn")
+	record, err := turns.GetJSON(ctx, "all", &turn)
+	if err == nil && turn.Until.After(conn.Now().Add(lease+time.Second)) {
+		_, err = turns.SwapJSON(ctx, "all", struct{}{}, record.Revision)
+	}
+	return err
 }

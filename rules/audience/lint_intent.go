@@ -183,12 +183,12 @@ func (l *linter) position(at Place, path string) {
 func (l *linter) unfilteredRows(c *Aggregate) {
 	for end, char := range c.Property {
 		list := c.Property[:end]
-		if char != '.' || segmentObject(list) || l.modelOf(list) != nil {
+		if char != '.' || segmentObject(list) || l.readsModel(list) {
 			continue
 		}
 		if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return w.Path == list || strings.HasPrefix(w.Path, list+".") }) {
 			remedy := fmt.Sprintf(`to take only some rows, write %s: {formula: "properties.%s.filter(row, ...).map(row, row%s)"}`, c.Kind, list, c.Property[end:])
-			if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return l.modelOf(w.Path) != nil }) || l.modelOf(c.Property) != nil {
+			if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return l.readsModel(w.Path) }) || l.readsModel(c.Property) {
 				remedy = "to keep its rows apart, group them with per" // a formula cannot read a model
 			}
 			l.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind), remedy)

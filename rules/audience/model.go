@@ -128,14 +128,6 @@ func (c *checkedSet) overlappingIDs(d *Definition, models []*Model) {
 	}
 }
 
-// modelOf returns the model that covers a path of an event, or nil.
-func (l *linter) modelOf(path string) *Model {
-	if i := slices.IndexFunc(l.models, func(m *Model) bool { return m.Covers(path) }); i >= 0 {
-		return l.models[i]
-	}
-	return nil
-}
-
 // celPath matches a chain of names in CEL, and the parenthesis that makes its last name a method.
 var celPath = regexp.MustCompile(`(\w+(?:\.\??\w+)+)\s*(\(?)`)
 

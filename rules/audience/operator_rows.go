@@ -153,7 +153,7 @@ func (l *linter) sharedList(all []Comparison) {
 				first[list] = c
 				continue
 			}
-			if !found && !noted[list] && !segmentObject(list) && l.modelOf(list) == nil {
+			if !found && !noted[list] && !segmentObject(list) && !l.readsModel(list) {
 				noted[list] = true
 				l.note(c.Place, fmt.Sprintf("if %s is a list, one row can satisfy %s and another %s", list, other.Path, c.Path),
 					fmt.Sprintf("to test one row, write one comparison of %s with some: {%s: ..., %s: ...}", list, other.Path[end+1:], c.Path[end+1:]))

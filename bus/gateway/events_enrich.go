@@ -32,12 +32,14 @@ func (in *intake) enriched(e *sdkevent.Event) []byte {
 }
 
 // copyTimezone applies the key's CopyTimezone. A value that rules cannot read, such as RudderStack's "GMT+0100",
-// must not replace a zone from another device.
+// must not replace a zone from another device. Nor must UTC, which a browser reports to hide its zone.
 func (in *intake) copyTimezone(e *sdkevent.Event) {
 	if !in.key.CopyTimezone || sdkevent.TraitLock(in.key.ServerOnlyTraits).Covers(sdkevent.TimezoneTrait) {
 		return
 	}
-	if zone := e.Timezone(); zone != "" && in.zones.has(zone) {
+	zone := e.Timezone()
+	hidden := zone == "UTC" || zone == "Etc/UTC"
+	if zone != "" && !hidden && in.zones.has(zone) {
 		e.CopyTimezone(in.decoder.Placeholders().Has)
 	}
 }

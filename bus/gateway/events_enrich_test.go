@@ -53,11 +53,14 @@ func TestTimezoneIsCopied(t *testing.T) {
 		{copies, guest + `"traits":{"a":1},` + tokyo, "a:1 timezone:Asia/Tokyo"},
 		{copies, guest + `"traits":{ },` + tokyo, ""},
 		{copies, guest + `"userId":"undefined",` + tokyo, ""},
-		{copies, user + `"traits":{},"context":{"timezone":"UTC","traits":{"a":1}}`, "a:1 timezone:UTC"},
+		{copies, user + `"traits":{},"context":{"timezone":"Asia/Tokyo","traits":{"a":1}}`, "a:1 timezone:Asia/Tokyo"},
 		{copies, user + `"traits":{"timezone":"Europe/Paris"},` + tokyo, "timezone:Europe/Paris"},
 		{copies, user + `"traits":{"timezone":null},` + tokyo, "timezone:<nil>"},
-		{copies, user + `"traits":{"a":1},"context":{"timezone":"UTC","traits":{"timezone":"Europe/Paris"}}`, "a:1"},
+		{copies, user + `"traits":{"a":1},"context":{"timezone":"Asia/Tokyo","traits":{"timezone":"Europe/Paris"}}`, "a:1"},
 		{copies, user + `"context":{"timezone":"GMT+0100"}`, ""},
+		{copies, user + `"context":{"timezone":"UTC"}`, ""},
+		{copies, user + `"context":{"timezone":"Etc/UTC"}`, ""},
+		{copies, user + `"traits":{"timezone":"UTC"},"context":{"timezone":"UTC"}`, "timezone:UTC"},
 		{copies, user + `"context":{"timezone":"Asia\/Calcutta"}`, "timezone:Asia/Calcutta"},
 		{copies, `"type":"group","userId":"u","groupId":"g",` + tokyo, ""},
 		{locks("time*"), user + tokyo, ""},
@@ -118,7 +121,7 @@ func TestCountryComesFromTheVisitorsOwnRequest(t *testing.T) {
 
 func TestDerivedFieldsNeverMakeAnEventTooLarge(t *testing.T) {
 	t.Parallel()
-	const call = `"type":"identify","userId":"u","context":{"timezone":"UTC"},"traits":{"notes":"%s"}`
+	const call = `"type":"identify","userId":"u","context":{"timezone":"Asia/Tokyo"},"traits":{"notes":"%s"}`
 	room := rules.EventMax - storeCall(t, fixedKey{Public: true}, fmt.Sprintf(call, "")).size
 	key := fixedKey{Public: true, ParseUserAgent: true, CopyTimezone: true}
 	got := storeCall(t, key, fmt.Sprintf(call, strings.Repeat("x", room)), "User-Agent", windows, "CF-IPCountry", "DE")

@@ -44,7 +44,7 @@ func TestKillMixed(t *testing.T) {
 }
 
 // withFirstTraits adds trait updates for the users and orders of madeUpShop. Half are marked as a sync's new rows,
-// and a quarter follow a lone timezone.
+// and a quarter follow a lone timezone. Another quarter follow a page's timezone and a server's blank one.
 func withFirstTraits(events []template) (all []template) {
 	const every = 5
 	for i, event := range events {
@@ -65,6 +65,12 @@ func withFirstTraits(events []template) (all []template) {
 			zone := mark(map[string]any{"userId": key, "traits": map[string]any{"timezone": "Asia/Tokyo"}})
 			zone.isUpdate = true
 			all = append(all, zone)
+		}
+		if n%4 == 3 && trait == "tier" {
+			page := mark(map[string]any{"userId": key, "origin": "public", "traits": map[string]any{"timezone": "Asia/Tokyo"}})
+			blank := mark(map[string]any{"userId": key, "traits": map[string]any{"timezone": nil}})
+			page.isUpdate, blank.isUpdate = true, true
+			all = append(all, page, blank)
 		}
 		update := mark(fields)
 		update.isUpdate = true

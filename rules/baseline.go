@@ -41,6 +41,9 @@ type Baseline struct {
 	movedAt       int64            // of the last link that may have taken traits which the replay has not seen
 	contextAt     int64            // the time from which the replay has the latest event's context
 	forwardsUntil int64            // Never if a link from before the horizon may cover a replayed message
+
+	// Of a timezone with a page value, either part may be from after the horizon.
+	lacksPageZone, hasOnlyPageZone bool
 }
 
 // Rewind takes the baseline of a key back to a horizon. merges are the links that the key has received since then,
@@ -54,7 +57,8 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 		case t.Kind == LinkTransfer && !slices.ContainsFunc(merges, responds):
 			b.movedAt = max(b.movedAt, t.Link.At)
 		case t.MovesTraits() && t.From == key:
-			stored, _ = stored.join(t.history.Traits, nil, 0)
+			how := traitRules{keepsPageZone: stored.hasPageZone() || t.history.Traits.hasPageZone()}
+			stored, _ = stored.join(t.history.Traits, how, 0)
 		case t.MovesTraits():
 			received = append(received, t.history.Traits...)
 		}
@@ -64,12 +68,21 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 	}
 	b.Traits = nil
 	for _, t := range stored {
+		if !had(t.hidden) {
+			t.hidden = nil
+		}
+		if t.page != nil && !had(t.page) {
+			t.page = nil
+			b.lacksPageZone = true
+		}
 		if had(&t) {
-			if !had(t.hidden) {
-				t.hidden = nil
-			}
 			b.Traits = append(b.Traits, t)
-			continue
+			if b.suffices(&t) {
+				continue
+			}
+		} else if t.page != nil {
+			b.Traits = append(b.Traits, *t.page)
+			b.hasOnlyPageZone = true
 		}
 		if b.replaced == nil {
 			b.replaced = make(map[string]int64)
@@ -79,6 +92,17 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 	b.start, b.Heard = h.At, min(b.Heard, h.At-1)
 	b.sessionEnd = later(b.Heard, b.Idle)
 	b.contextAt = membership.Never
+}
+
+// suffices reports whether a replay that has a trait knows the value which rules read.
+func (b *Baseline) suffices(t *trait) bool {
+	switch {
+	case t.name != timezoneTrait:
+		return true
+	case t.public:
+		return !b.hasOnlyPageZone
+	}
+	return !b.lacksPageZone || t.page != nil || !isBlankZone(t.value)
 }
 
 // Inherit adds what the history of a merged id lacks.
@@ -115,7 +139,7 @@ func (e *Evaluator) Seed(b *Baseline) {
 // Observe notes what the replayed state has learned by an instant.
 func (b *Baseline) Observe(st *State, at int64) {
 	for name, since := range b.replaced { // the order does not matter
-		if _, set := st.Traits.search(name); set {
+		if i, set := st.Traits.search(name); set && b.suffices(&st.Traits[i]) {
 			b.replaced[name] = min(since, at)
 		}
 	}

@@ -187,7 +187,8 @@ func (e *Evaluator) isNews(u *appliedUpdate, path *traitLeaf) bool {
 	if old := path.value(u.before); old.kind == missingValue {
 		return e.hasProfile(u.before) || e.isNewFirstTrait(u, path)
 	}
-	takesOver := u.by.authority() == serverAuthority && !u.before.ownedAbove(path.path, guestAuthority)
+	wasServers := u.before.ownedAbove(path.path, guestAuthority) && !u.before.yieldsToPage(path.path)
+	takesOver := u.by.authority() == serverAuthority && !wasServers
 	return !takesOver
 }
 

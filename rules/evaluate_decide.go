@@ -71,8 +71,8 @@ type Change struct {
 	RawChanged bool
 	// WaitCause is the cause of the wait that an entry ends. An exit that a schedule causes has RuleChangeWait.
 	WaitCause WaitCause
-	// Expected says that the input is not the entry's cause: a change of level has only brought it forward, or it is
-	// an announcement's.
+	// Expected says that the input is not the entry's cause: a change of level or an imported time zone has only
+	// brought it forward, or it is an announcement's.
 	Expected bool
 	decision decisionIndex
 	gone     bool // the audience was deleted
@@ -198,6 +198,9 @@ func (e *Evaluator) updateWaitCause(dec *decision, was membershipState, rec *mem
 	}
 	if dec.announces { // it inherits no silence, and its limit prevents a repetition
 		rec.interrupted = false
+		if turnedTrue && e.sparesWaitsForHours() {
+			e.followExpected(dec, rec.decision)
+		}
 		return
 	}
 	if turnedTrue && dec.follows != "" {

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -30,6 +31,16 @@ func (e *Evaluator) followEntry(dec *decision, rec *membershipState) {
 			rec.waitCause, rec.interrupted = c.WaitCause, false
 			e.waits.setExpected(rec.decision, c.Expected)
 		}
+	}
+}
+
+// followExpected is followEntry for an announcement, which takes no cause. If it was waiting for a followed entry that
+// the input does not claim, the input does not claim its entry either.
+func (e *Evaluator) followExpected(dec *decision, d decisionIndex) {
+	_, waited := slices.BinarySearchFunc(e.waits.before, waiting{decision: d}, compareWaiting)
+	isFollowed := func(c Change) bool { return c.Expected && c.Audience.Audience == dec.follows }
+	if waited && slices.ContainsFunc(e.changes, isFollowed) {
+		e.waits.setExpected(d, true)
 	}
 }
 

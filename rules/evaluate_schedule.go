@@ -65,6 +65,28 @@ func (e *Evaluator) nextOpening(dec *decision, at int64) int64 {
 	return dec.during.hours.NextOpening(dec.during.local(e, at)).UnixMilli()
 }
 
+// sparesWaitsForHours reports whether the current input is an import that claims no entry which only awaited its hours.
+func (e *Evaluator) sparesWaitsForHours() bool {
+	return e.waits.cause == ImportWait && e.set.level.SparesWaitsForHours()
+}
+
+// expectOpenings finds the user's own waits that only enter_during blocks, before an import is applied. Ann's reminder
+// waits for the morning in the default zone, and a first sync says that she is in Tokyo, where it is noon. The sync
+// has only brought her entry forward, so she is reminded.
+func (e *Evaluator) expectOpenings() {
+	for _, rec := range e.state.members {
+		dec := &e.set.decisions[rec.decision]
+		if dec.during == nil || !rec.raw || rec.member || e.barred(rec.decision) {
+			continue
+		}
+		silent := rec.waitCause != OwnWait || (rec.bySchedule && !dec.announces)
+		life := e.lifecycle(rec.decision, false)
+		if !silent && e.earliestEntry(dec, &life) <= e.now && e.nextOpening(dec, e.now) > e.now {
+			e.waits.setExpected(rec.decision, true)
+		}
+	}
+}
+
 // readsScheduled reports whether a decision refers to one that a schedule has changed in this evaluation.
 func (e *Evaluator) readsScheduled(dec *decision) bool {
 	return len(e.waits.scheduled) > 0 && slices.ContainsFunc(dec.leaves, e.refersToScheduled)

@@ -62,7 +62,7 @@ func (e *Evaluator) storeTraits(u *TraitUpdate, p position, by setBy) ([]string,
 	st := e.state
 	long := len(st.Traits)/8 > e.unindexedMax
 	buffer := e.traitBuffers.get(len(st.Traits)+len(u.Traits), long)
-	merged, evicted, rejection := st.Traits.mergeInto(buffer, u, p, by, e.consents())
+	merged, evicted, rejection := st.Traits.mergeInto(buffer, u, p, by, e.traitRules())
 	if rejection != nil {
 		return nil, rejection
 	}

@@ -53,7 +53,7 @@ type waitTracker struct {
 	// restoring holds, for interrupted memberships, the result of restoresAt before the current message.
 	restoring map[decisionIndex]int64
 
-	expected []decisionIndex // see [Evaluator.noteExpected]
+	expected []decisionIndex // see [Change.Expected]
 	near     bool            // during [Evaluator.nearOutlook]
 
 	scheduled   []decisionIndex // those that a schedule has changed in this evaluation
@@ -67,6 +67,9 @@ type waitTracker struct {
 // hold_for, the entry at its end reports the import, and no trigger sends it. Call it before the input is applied.
 func (e *Evaluator) SetWaitCause(cause WaitCause) {
 	e.waits.cause, e.waits.before = cause, e.appendWaiting(e.waits.before[:0])
+	if e.sparesWaitsForHours() {
+		e.expectOpenings()
+	}
 }
 
 // MarkOwnMessage says that the next evaluation is for the user's own, current message. If that message

@@ -71,7 +71,7 @@ func (s *State) historyReaches(at int64) bool {
 		s.archived().upTo(at) > 0 ||
 		slices.ContainsFunc(s.passive, func(x passiveEvent) bool { return x.at <= at }) ||
 		slices.ContainsFunc(s.anonymousEvents, func(d anonymousEvent) bool { return d.at <= at }) ||
-		slices.ContainsFunc(s.Traits, func(t trait) bool { return t.at <= at || t.hidden != nil && t.hidden.at <= at }) ||
+		slices.ContainsFunc(s.Traits, func(t trait) bool { return t.setUntil(at) || t.hidden.setUntil(at) || t.page.setUntil(at) }) ||
 		slices.ContainsFunc(s.references, func(r reference) bool { return s.moments[r.moment()].at <= at })
 }
 
@@ -150,7 +150,7 @@ func (e *Evaluator) MergeHistory(t *Transfer) *membership.Rejection {
 	if e.WholeOnly {
 		reserve = 0
 	}
-	traits, left := st.Traits.join(theirs, e.consents(), reserve)
+	traits, left := st.Traits.join(theirs, e.traitRules(), reserve)
 	if st.Traits = traits; !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}

@@ -8,17 +8,17 @@ import (
 
 // join merges the traits of another key: first those of servers, then the public ones, each newest first. It
 // returns the quoted names of those that do not fit. Withdrawals may exceed the limit by reserve.
-func (ts Traits) join(others Traits, declared consents, reserve int) (joined Traits, left []string) {
-	others = others.under(declared)
+func (ts Traits) join(others Traits, how traitRules, reserve int) (joined Traits, left []string) {
+	others = others.under(how.consents)
 	slices.SortStableFunc(others, func(a, b trait) int { return comparePositions(&b.position, &a.position) })
-	ts, leftOfServers := ts.joinFrom(false, others, declared, reserve)
-	ts, leftOfPages := ts.joinFrom(true, others, declared, reserve)
+	ts, leftOfServers := ts.joinFrom(false, others, how, reserve)
+	ts, leftOfPages := ts.joinFrom(true, others, how, reserve)
 	return ts, append(leftOfServers, leftOfPages...)
 }
 
 // joinFrom joins either the public traits among others, or the rest. Any holder of a public key can cause a merge
 // of thousands, so it copies the list once, and not once per trait.
-func (ts Traits) joinFrom(public bool, others Traits, declared consents, reserve int) (joined Traits, left []string) {
+func (ts Traits) joinFrom(public bool, others Traits, how traitRules, reserve int) (joined Traits, left []string) {
 	if !slices.ContainsFunc(others, func(t trait) bool { return t.public == public }) {
 		return ts, nil
 	}
@@ -33,7 +33,7 @@ func (ts Traits) joinFrom(public bool, others Traits, declared consents, reserve
 		if other.public != public {
 			continue
 		}
-		consent := declared.find(other.name)
+		consent := how.consents.find(other.name)
 		limit := max(TraitsMax, size)
 		if consent != nil && consent.Withdraws(other.value) {
 			limit = max(limit, TraitsMax+reserve)
@@ -42,8 +42,9 @@ func (ts Traits) joinFrom(public bool, others Traits, declared consents, reserve
 		next := other.detached()
 		nextSize := size
 		at, found := ts.search(other.name)
+		var stored *trait
 		if found {
-			stored := &ts[at]
+			stored = &ts[at]
 			if consent != nil {
 				next = consent.resolve(stored, next, true)
 			} else {
@@ -54,6 +55,7 @@ func (ts Traits) joinFrom(public bool, others Traits, declared consents, reserve
 		if other.hidden != nil {
 			next = next.updated(other.hidden.detached())
 		}
+		next.page = how.pageValue(&next, stored, other)
 		nextSize += next.pinnedSize(public)
 
 		if nextSize > limit {
@@ -73,7 +75,7 @@ func (ts Traits) joinFrom(public bool, others Traits, declared consents, reserve
 	return ts, left
 }
 
-// detached returns a copy that shares no memory with the trait, and hides no value.
+// detached returns a copy that shares no memory with the trait, and has no hidden or page value.
 func (t *trait) detached() trait {
 	return trait{name: strings.Clone(t.name), value: clonePlain(t.value), position: t.position, setBy: t.setBy}
 }

@@ -290,14 +290,15 @@ func (p *position) read(r *SnapshotReader) {
 }
 
 // A stored trait has four fields. A fifth says whether it is untrusted, if that does not follow
-// from its key, or if more follow: its consent mark, and the value that it hides, each if it has one.
+// from its key, or if more follow: its consent mark, its page value, and the value that it hides, each if it has one.
 const traitFields = 4
 
 // These bits are added to a stored consent mark.
 const (
 	neverGrantedBit = 8
 	declinedBit     = 16 // since evaluation 20
-	consentBits     = neverGrantedBit | declinedBit
+	pageValueBit    = 32 // since level 24: a page value follows
+	traitBits       = neverGrantedBit | declinedBit | pageValueBit
 )
 
 func (t *trait) writeTrait(w *SnapshotWriter) {
@@ -307,6 +308,10 @@ func (t *trait) writeTrait(w *SnapshotWriter) {
 	}
 	if t.declined {
 		mark |= declinedBit
+	}
+	if t.page != nil {
+		mark |= pageValueBit
+		fields++
 	}
 	if mark != 0 {
 		fields++
@@ -328,6 +333,9 @@ func (t *trait) writeTrait(w *SnapshotWriter) {
 	if mark != 0 {
 		w.Uint(mark)
 	}
+	if t.page != nil {
+		t.page.writeTrait(w)
+	}
 	if t.hidden != nil {
 		t.hidden.writeTrait(w)
 	}
@@ -344,13 +352,18 @@ func readTrait(r *SnapshotReader, mayHide bool) trait {
 		optional--
 	}
 	if optional > 0 && !r.listFollows() {
-		mark := r.Count(consentBits | int64(lastMark))
-		t.mark = consentMark(mark &^ consentBits)
+		mark := r.Count(traitBits | int64(lastMark))
+		t.mark = consentMark(mark &^ traitBits)
 		t.neverGranted, t.declined = mark&neverGrantedBit != 0, mark&declinedBit != 0
 		if t.mark > lastMark {
 			r.Fail("the consent mark %d", mark)
 		}
 		optional--
+		if mark&pageValueBit != 0 && mayHide {
+			page := readTrait(r, false)
+			t.page = &page
+			optional--
+		}
 	}
 	if optional > 0 && mayHide {
 		hidden := readTrait(r, false)

@@ -25,6 +25,9 @@ type trait struct {
 	bytes int32 // the size of value; 0 until an update has measured it
 	// hidden is the trusted value that this untrusted one overrides, if there is one.
 	hidden *trait
+	// page is the latest value from a page, if this is a server's value of a user's timezone. Its value is nil unless
+	// it is a text that can be a zone.
+	page *trait
 }
 
 // search returns the index of a trait, or its insertion point.
@@ -45,7 +48,7 @@ func (ts Traits) search(name string) (int, bool) {
 // were evicted. It merges the top level only. For each name the latest value wins, or the latest from a server if
 // there is one. The result shares no memory with the update.
 func (ts Traits) mergeInto(
-	out Traits, u *TraitUpdate, p position, by setBy, declared consents,
+	out Traits, u *TraitUpdate, p position, by setBy, how traitRules,
 ) (Traits, []string, *membership.Rejection) {
 	names := slices.AppendSeq(make([]string, 0, len(u.Traits)), maps.Keys(u.Traits))
 	slices.Sort(names)
@@ -63,10 +66,12 @@ func (ts Traits) mergeInto(
 
 		next := trait{name: strings.Clone(name), value: clonePlain(u.Traits[name]), position: p, setBy: by}
 		keep := true
-		if consent := declared.find(name); consent != nil {
+		if consent := how.consents.find(name); consent != nil {
 			next, keep = consent.receive(stored, next, u)
 		} else if found {
-			next = stored.updated(next)
+			winner := stored.updated(next)
+			winner.page = how.pageValue(&winner, stored, &next)
+			next = winner
 		}
 		if keep {
 			out = append(out, next)

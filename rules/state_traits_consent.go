@@ -173,6 +173,7 @@ func (ts Traits) under(declared consents) Traits {
 		}
 		counts := true
 		if c := declared.find(t.name); c != nil {
+			t.page = nil
 			t, counts = c.read(&t)
 		}
 		if counts {

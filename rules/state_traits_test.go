@@ -14,7 +14,7 @@ func manyTraits(tb testing.TB, prefix string, n int, value any, at int64, public
 	for i := range n {
 		update[fmt.Sprintf("%s%03x", prefix, i)] = value
 	}
-	ts, _, rejection := Traits{}.mergeInto(nil, &TraitUpdate{Traits: update}, position{at: at, ingested: at}, setBy{public: public, untrusted: public}, nil)
+	ts, _, rejection := Traits{}.mergeInto(nil, &TraitUpdate{Traits: update}, position{at: at, ingested: at}, setBy{public: public, untrusted: public}, traitRules{})
 	if rejection != nil {
 		tb.Fatal(rejection)
 	}
@@ -34,7 +34,7 @@ func TestJoinOfFullTraits(t *testing.T) {
 		"a server's stay":               {manyTraits(t, "a", n, true, 1, false), manyTraits(t, "b", n, true, 2, false), n, fit - n},
 	} {
 		before := slices.Clone(c.own)
-		joined, left := c.own.join(c.other, nil, 0)
+		joined, left := c.own.join(c.other, traitRules{}, 0)
 		own := slices.IndexFunc(joined, func(t trait) bool { return strings.HasPrefix(t.name, "b") })
 		if own != c.keptOwn || len(joined)-own != c.keptOthers || len(left) != n-c.keptOthers || !slices.Equal(before, c.own) {
 			t.Errorf("%s: kept %d and %d, left %d; want %d and %d", name, own, len(joined)-own, len(left), c.keptOwn, c.keptOthers)
@@ -46,7 +46,7 @@ func TestJoinOfFullTraits(t *testing.T) {
 func BenchmarkJoinTraits(b *testing.B) {
 	own, other := manyTraits(b, "a", 4000, nil, 1, true), manyTraits(b, "b", 4000, true, 2, true)
 	for b.Loop() {
-		if _, left := own.join(other, nil, 0); len(left) > 0 {
+		if _, left := own.join(other, traitRules{}, 0); len(left) > 0 {
 			b.Fatalf("%d traits found no room", len(left))
 		}
 	}

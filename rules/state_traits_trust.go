@@ -31,6 +31,9 @@ func (ts Traits) valueFor(name, path string) any {
 	if !ok || ts[i].authority() < serverAuthority && ts.ownedAbove(path, ts[i].authority()) {
 		return nil
 	}
+	if ts[i].yieldsToPage() {
+		return ts[i].page.value
+	}
 	return ts[i].value
 }
 
@@ -106,7 +109,9 @@ func (ts Traits) carried(trustedOnly bool) Traits {
 			t = t.trusted()
 		}
 		if t != nil {
-			out = append(out, *t)
+			own := *t
+			own.page = nil
+			out = append(out, own)
 		}
 	}
 	return out
@@ -131,14 +136,27 @@ func (ts Traits) split(at int64) (until, after Traits) {
 		}
 	}
 	for _, t := range ts {
-		if t.hidden != nil && (t.hidden.at <= at) != (t.at <= at) {
-			add(*t.hidden)
-			t.hidden = nil
+		var apart *trait // what belongs to the other side
+		if t.hidden != nil && t.hidden.setUntil(at) != t.setUntil(at) {
+			apart, t.hidden = t.hidden, nil
+		}
+		if t.page != nil && t.page.setUntil(at) != t.setUntil(at) {
+			page := *t.page
+			if apart != nil {
+				page = page.updated(*apart)
+			}
+			apart, t.page = &page, nil
+		}
+		if apart != nil {
+			add(*apart)
 		}
 		add(t)
 	}
 	return until, slices.Clip(after)
 }
+
+// setUntil reports whether a value was set up to an instant. The trait may be nil.
+func (t *trait) setUntil(at int64) bool { return t != nil && t.at <= at }
 
 // Lookup returns the value that conditions read at a path, and the latest one that a server set for this key.
 // No holder of a public key can choose the second, not even through an identity merge. Either is nil if missing.

@@ -67,7 +67,7 @@ func TestMemosChangeNothing(t *testing.T) {
 		at := int64(1_800_000_000_000)
 		for _, s := range []*subject{fast, plain} { // so many that their memory is reused
 			for i := range 60 {
-				s.st.Traits, _, _ = s.st.Traits.mergeInto(nil, &TraitUpdate{Traits: map[string]any{fmt.Sprint("t", i): true}}, position{}, setBy{}, nil)
+				s.st.Traits, _, _ = s.st.Traits.mergeInto(nil, &TraitUpdate{Traits: map[string]any{fmt.Sprint("t", i): true}}, position{}, setBy{}, traitRules{})
 			}
 		}
 		for i := range uint64(80) {

@@ -417,7 +417,7 @@ func TestTraitsMerge(t *testing.T) {
 		{13, nil, map[string]any{"a": map[string]any{"x": 3.0}}},
 	}
 	for i, step := range steps {
-		next, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: step.update}, position{at: step.at, ingested: 20, seq: uint64(i)}, setBy{}, nil)
+		next, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: step.update}, position{at: step.at, ingested: 20, seq: uint64(i)}, setBy{}, traitRules{})
 		if rejection != nil {
 			t.Fatal(rejection)
 		}
@@ -425,7 +425,7 @@ func TestTraitsMerge(t *testing.T) {
 			t.Errorf("step %d: got %v, want %v", i, ts.Map(), step.want)
 		}
 	}
-	if _, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: map[string]any{"big": strings.Repeat("x", TraitsMax)}}, position{at: 20, ingested: 20}, setBy{}, nil); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
+	if _, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: map[string]any{"big": strings.Repeat("x", TraitsMax)}}, position{at: 20, ingested: 20}, setBy{}, traitRules{}); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
 		t.Errorf("got %v, want %s", rejection, membership.ReasonTooLarge)
 	}
 }
@@ -434,7 +434,7 @@ func TestTraitsMerge(t *testing.T) {
 // wins.
 func TestTraitsJoin(t *testing.T) {
 	told := func(value string, part uint16, seq uint64) Traits {
-		ts, _, rejection := Traits(nil).mergeInto(nil, &TraitUpdate{Traits: map[string]any{"plan": value}}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{}, nil)
+		ts, _, rejection := Traits(nil).mergeInto(nil, &TraitUpdate{Traits: map[string]any{"plan": value}}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{}, traitRules{})
 		if rejection != nil {
 			t.Fatal(rejection)
 		}
@@ -442,7 +442,7 @@ func TestTraitsJoin(t *testing.T) {
 	}
 	first, last := told("free", 1, 9), told("pro", 2, 3)
 	for _, both := range [][2]Traits{{first, last}, {last, first}} {
-		if ts, left := both[0].join(both[1], nil, 0); ts.Map()["plan"] != "pro" || len(left) > 0 {
+		if ts, left := both[0].join(both[1], traitRules{}, 0); ts.Map()["plan"] != "pro" || len(left) > 0 {
 			t.Errorf("got %v and left %v, want what the later partition has", ts.Map()["plan"], left)
 		}
 	}

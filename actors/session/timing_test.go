@@ -25,7 +25,13 @@ const (
 // restored from its snapshot before each line. The action "deliver" applies the oldest pending transfer.
 func playSale(t *testing.T, definitions, timeline string) string {
 	t.Helper()
-	p := newUserSet(t, compileYAML(t, 1, definitions))
+	return playUnder(t, compileYAML(t, 1, definitions), timeline)
+}
+
+// playUnder is playSale for a rule set. The action "traits" is followed by the members of a trait update.
+func playUnder(t *testing.T, rs *rules.RuleSet, timeline string) string {
+	t.Helper()
+	p := newUserSet(t, rs)
 	var entries []string
 	var pending session.Output
 	for line := range strings.SplitSeq(timeline, "; ") {
@@ -43,6 +49,12 @@ func playSale(t *testing.T, definitions, timeline string) string {
 		switch action {
 		case "tick":
 			out = p.step(key, rules.Input{Kind: rules.TickInput})
+		case "traits":
+			update, err := rules.DecodeTraits(fmt.Appendf(nil, `{"userId":%q,%s}`, key, words[3]), membership.JSON)
+			if err != nil {
+				t.Fatal(err)
+			}
+			out = p.step(key, rules.Input{Kind: rules.TraitsInput, Traits: update})
 		case "deliver":
 			out = p.give(session.Output{Transfers: pending.Transfers[:1]})
 			pending.Transfers = pending.Transfers[1:]

@@ -47,12 +47,13 @@ func (k *keyAudit) tellsOfChange(e *entry, before *history, path string) bool {
 		followsEvent := e.update && k.rules.owned && len(before.events) > 0
 		return k.hadTraits(before) || (k.level().CountsFirstTraits() && (marked || followsEvent))
 	}
-	return e.public || before.standingAt(path) == 2
+	wasPages := path == zoneTrait && before.fallbackZone() != ""
+	return e.public || (before.standingAt(path) == 2 && !wasPages)
 }
 
 // hadTraits reports whether the traits that follow a history are not the key's first.
 func (k *keyAudit) hadTraits(before *history) bool {
-	if before.setBy["timezone"] != nil && k.level().IgnoresLoneTimezone() {
+	if before.setBy[zoneTrait] != nil && k.level().IgnoresLoneTimezone() {
 		return len(before.setBy) > 1
 	}
 	return len(before.setBy) > 0

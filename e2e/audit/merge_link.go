@@ -157,6 +157,9 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	k.noteStoredGrants()
 	k.noteSubscriptions()
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
+	if !k.keepsPageZone {
+		says = says.withLostZones()
+	}
 	gone, left := says.split(since, at)
 	if renamed {
 		out = k.forward(k.now, k.now)
@@ -212,7 +215,7 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 
 // withoutOverridden returns the part of a history that stays after a merge, without the values of trait updates
 // that a transferred entry overrides. They do not return (protocol rule 17), and an update that has no other
-// value is no history. A trusted value stays until a trusted one overrides it.
+// value is no history. A trusted value stays until a trusted one overrides it, and a page's zone until a page's does.
 func (l list) withoutOverridden(whole list) (out list) {
 	setters := whole.setters()
 	trusted := slices.DeleteFunc(slices.Clone(whole), func(e *entry) bool { return !e.trusted() }).setters()
@@ -224,7 +227,8 @@ func (l list) withoutOverridden(whole list) (out list) {
 		rest, b := *e, *e.body
 		rest.body, b.traits = &b, maps.Clone(e.traits)
 		maps.DeleteFunc(b.traits, func(name string, _ any) bool {
-			return trusted[name] != e && !slices.Contains(l, setters[name])
+			isPageZone := name == zoneTrait && e == whole.latestPageZone()
+			return !isPageZone && trusted[name] != e && !slices.Contains(l, setters[name])
 		})
 		if len(b.traits) > 0 {
 			out = append(out, &rest)

@@ -346,7 +346,7 @@ func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 // withHistory returns a scratch user that has only the given entries.
 func (k *keyAudit) withHistory(l list, lacks map[string]bool) *keyAudit {
 	who := &keyAudit{
-		history: history{idle: k.idle, noActivity: k.noActivity}, rules: k.rules,
+		history: history{idle: k.idle, noActivity: k.noActivity, keepsPageZone: k.keepsPageZone}, rules: k.rules,
 		inexact: lacks, selected: make(map[*audience.Match]list),
 	}
 	who.reset(l)

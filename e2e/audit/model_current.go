@@ -54,7 +54,8 @@ func (h *history) serverTrait(path string) any {
 	if h.standingAt(path) < 2 {
 		return missing
 	}
-	return h.trait(path)
+	withoutPages := history{setBy: h.setBy}
+	return withoutPages.trait(path)
 }
 
 // overRows returns the where of the keyword model as a comparison of the list of its rows.

@@ -21,7 +21,8 @@ const oldEvent membership.Cause = "old"
 type attribution struct {
 	cause  membership.Cause
 	before map[membership.AudienceKey]int
-	// expected has the audiences whose waits keep their cause. It is nil unless a new level corrects results.
+	// expected has the audiences whose waits keep their cause. It is nil unless the input is an import, or a new
+	// level corrects results.
 	expected map[membership.AudienceKey]bool
 }
 
@@ -30,6 +31,9 @@ func (k *keyAudit) noteInput(cause membership.Cause) {
 	k.input = attribution{cause: cause, before: make(map[membership.AudienceKey]int)}
 	for _, key := range k.rules.order {
 		k.input.before[key] = k.closeness(key)
+	}
+	if cause == membership.CauseImport && k.level().SparesWaitsForHours() {
+		k.noteAwaitedHours()
 	}
 }
 
@@ -189,7 +193,8 @@ func (k *keyAudit) entryCause(a *lifecycle, d *audience.Definition, why cause) (
 	if wait == "" {
 		wait = k.restoredCause(d.Audience)
 	}
-	if wait == "" && k.input.cause == "" && a.marked && !announces(d) {
+	unclaimed := k.input.cause == "" || k.input.expected[d.Audience]
+	if wait == "" && unclaimed && a.marked && !announces(d) {
 		wait = membership.CauseRuleChanged
 	}
 	return why.delayed(wait), wait

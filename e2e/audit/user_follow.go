@@ -45,11 +45,21 @@ func (f *ruleSet) suspended(d *audience.Definition) bool {
 // has done that, it takes the cause of that entry's wait.
 func (k *keyAudit) followWait(a *lifecycle, d *audience.Definition) {
 	original, follows := followed(d)
-	if wait, entered := k.endedWaits[original]; follows && entered && !announces(d) {
-		k.announced[d.Audience] = k.announced[original]
-		a.waitCause, a.interrupted = wait, 0
-		if k.input.expected != nil {
-			k.input.expected[d.Audience] = k.input.expected[original]
+	wait, entered := k.endedWaits[original]
+	if !follows || !entered {
+		return
+	}
+	if announces(d) { // it takes no cause, but an import that spares the followed entry spares its wait too
+		spared := k.input.expected[original] || k.announced[original]
+		sparing := k.input.cause == membership.CauseImport && k.level().SparesWaitsForHours()
+		if sparing && spared && k.input.before[d.Audience] != no {
+			k.input.expected[d.Audience] = true
 		}
+		return
+	}
+	k.announced[d.Audience] = k.announced[original]
+	a.waitCause, a.interrupted = wait, 0
+	if k.input.expected != nil {
+		k.input.expected[d.Audience] = k.input.expected[original]
 	}
 }

@@ -31,6 +31,7 @@ type entry struct {
 	consent  string       // the trait, if the entry is only the value of a consent
 	consentValue
 
+	lostZone bool    // a server's timezone has erased its own, before level 24
 	oldZones bool    // it was matched at level 22
 	models   *models // of the revision under which it was read
 }
@@ -86,7 +87,9 @@ type history struct {
 	messageIDs []string
 	firsts     firsts
 
-	setBy map[string]*entry // of each trait
+	setBy         map[string]*entry // of each trait
+	pageZone      *entry            // see [list.latestPageZone]
+	keepsPageZone bool              // the key is a user, from level 24 on
 
 	userID, anonymousID string // the latest that a message carried
 }
@@ -286,6 +289,9 @@ func (h *history) standingAt(path string) int {
 
 // trait returns the trait at a path. Values are ignored at or below a name that a higher standing has set.
 func (h *history) trait(path string) any {
+	if path == zoneTrait && h.fallbackZone() != "" {
+		return h.fallbackZone()
+	}
 	highest := h.standingAt(path)
 	counted := make(map[string]any)
 	first, _, _ := strings.Cut(path, ".")
@@ -298,7 +304,10 @@ func (h *history) trait(path string) any {
 }
 
 // readTraits finds the entry that set each trait.
-func (h *history) readTraits() { h.setBy = h.list.setters() }
+func (h *history) readTraits() {
+	h.setBy = h.list.setters()
+	h.pageZone = h.list.latestPageZone()
+}
 
 // firsts are the events that counted for each dedupId. The auditor does not model their limit.
 type firsts map[string]*entry

@@ -64,6 +64,23 @@ func (k *keyAudit) outsideHours(d *audience.Definition) bool {
 	return d.EnterDuring != nil && !k.truth(d.EnterDuring)
 }
 
+// noteAwaitedHours notes, before an import, the key's own waits that only enter_during blocks.
+func (k *keyAudit) noteAwaitedHours() {
+	k.input.expected = make(map[membership.AudienceKey]bool)
+	for _, key := range k.rules.order {
+		a, d := k.audiences[key], k.rules.defs[key].Definition
+		silent := a.waitCause != "" || (a.marked && !announces(d))
+		if a.member || silent || !k.outsideHours(d) {
+			continue
+		}
+		anyHour := *d
+		anyHour.EnterDuring = nil
+		probe := *a
+		probe.trueSince = min(a.trueSince, k.now)
+		k.input.expected[key] = probe.decide(&anyHour, k, false)
+	}
+}
+
 // updateMark sets an audience's mark before it is decided. Flipped says that its rule has changed its result.
 func (k *keyAudit) updateMark(a *lifecycle, d *audience.Definition, flipped bool) {
 	switch {

@@ -144,6 +144,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 // adopt activates a rule set, without evaluating it.
 func (k *keyAudit) adopt(rules *ruleSet) {
 	k.rules = rules
+	k.adoptZoneRule()
 	k.selected = make(map[*audience.Match]list)
 	for _, key := range rules.order {
 		if k.audiences[key] == nil {

@@ -24,6 +24,9 @@
   enter_during: {hour: [0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22], tz: {trait: timezone, else: UTC}}
   max_entries: {count: 1, per: lifetime, new_entries_only: true}
 
+# A page's zone stands in for a server's blank.
+- {audience: in-tokyo, when: {trait: timezone, eq: Asia/Tokyo}}
+
 # A key's first trait.
 - {audience: got-tier, when: {changed: tier, from: {exists: false}, within: 1d}}
 - {audience: shipped, scope: order, when: {changed: tracking, from: {exists: false}, within: 1d}}

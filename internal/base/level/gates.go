@@ -39,6 +39,15 @@ func (l Level) NotifiesUnawareOwners() bool { return l >= 23 }
 // KeepsOwnedEntitiesEmpty reports whether an owned entity without any history takes no backfill.
 func (l Level) KeepsOwnedEntitiesEmpty() bool { return l >= 23 }
 
+// KeepsPageZones reports whether a user's timezone keeps a page's value beside a server's, to stand in for a blank.
+func (l Level) KeepsPageZones() bool { return l >= 24 }
+
+// SparesWaitsForHours reports whether an import leaves the cause of an entry that only awaited enter_during.
+func (l Level) SparesWaitsForHours() bool { return l >= 24 }
+
+// HasDatedRollouts reports whether a rollout with a schedule has its flag before a key's first event.
+func (l Level) HasDatedRollouts() bool { return l >= 24 }
+
 // HasModels reports whether an installation may have models, the shared tables that rules read.
 func (l Level) HasModels() bool { return l >= 24 }
 
@@ -66,6 +75,9 @@ func (l Level) Pending() []string {
 	add(l.RelistsOnlyByClaim(), "On a shared device, a server's event outside created_by no longer gives an old entity to the next user who signs in.")
 	add(l.NotifiesUnawareOwners(), "A user also remembers an entity that they claimed during an edit of created_by, so that it is erased with them.")
 	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer gives events to an owned entity that has expired, or has only ignored events.")
+	add(l.KeepsPageZones(), "A page's timezone counts while a server's is null or empty. A zone that was erased returns with the user's next identify call.")
+	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
+	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
 	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
 	return changes
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -75,8 +76,9 @@ func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*
 		return nil, fmt.Errorf("%w: read the definitions: %w", actors.ErrUnavailable, err)
 	}
 	scope := names.scopes.Of(r.Key)
+	now := s.node.conn.Now().UnixMilli()
 	if !public {
-		return names.flags(r.Key, p, names.byScope[scope]), nil
+		return names.flags(r.Key, p, names.byScope[scope], now), nil
 	}
 	if scope != "" { // a browser must not learn when an entity was active
 		p.Position, p.Identified = membership.Position{}.String(), false
@@ -86,7 +88,7 @@ func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*
 	maps.DeleteFunc(p.Values, func(name string, _ any) bool { return private(name) })
 	p.Inexact, p.Omitted = slices.DeleteFunc(p.Inexact, private), slices.DeleteFunc(p.Omitted, private)
 	p.Memberships = slices.DeleteFunc(p.Memberships, func(key membership.AudienceKey) bool { return !slices.Contains(names.public.Audiences, key) })
-	return names.flags(r.Key, p, &names.public), nil
+	return names.flags(r.Key, p, &names.public, now), nil
 }
 
 // flagNames lists the definitions of one revision.
@@ -95,16 +97,43 @@ type flagNames struct {
 	scopes   membership.Scopes
 	byScope  map[string]*ofrep.Names // "" is that of users
 	public   ofrep.Names
-	rollouts []*audience.Definition
+	rollouts []rollout
+}
+
+// rollout is an audience that is one of the [rules.Rollouts] from its start until just before its end.
+type rollout struct {
+	*audience.Definition
+	start, end int64
+}
+
+// findRollouts returns the rollouts of a whole revision.
+func findRollouts(defs []*audience.Definition, at level.Level) []rollout {
+	schedules := make(map[membership.AudienceKey]*audience.Schedule)
+	defs = slices.Clone(defs)
+	for i, d := range defs {
+		if d.Schedule != nil && at.HasDatedRollouts() {
+			schedules[d.Audience] = d.Schedule
+			undated := *d
+			undated.Schedule = nil
+			defs[i] = &undated
+		}
+	}
+	var rollouts []rollout
+	for _, d := range rules.Rollouts(defs) {
+		start, end := schedules[d.Audience].Bounds()
+		rollouts = append(rollouts, rollout{Definition: d, start: start, end: end})
+	}
+	return rollouts
 }
 
 // flags adds a key's rollouts among the visible audiences to its profile. They do not depend on whether the key has a
 // history: with one, it is their member anyway.
-func (n *flagNames) flags(key membership.UserKey, p *membership.Profile, visible *ofrep.Names) *ofrep.Flags {
+func (n *flagNames) flags(key membership.UserKey, p *membership.Profile, visible *ofrep.Names, now int64) *ofrep.Flags {
 	flags := &ofrep.Flags{Profile: *p, Names: *visible}
 	scope := n.scopes.Of(key)
 	for _, d := range n.rollouts {
-		if d.Scope == scope && rules.InRollout(d.When, key) && slices.Contains(visible.Audiences, d.Audience) {
+		running := d.start <= now && now < d.end
+		if running && d.Scope == scope && rules.InRollout(d.When, key) && slices.Contains(visible.Audiences, d.Audience) {
 			flags.Rollouts = append(flags.Rollouts, d.Audience)
 		}
 	}
@@ -146,7 +175,7 @@ func (s *services) readNames() (*flagNames, error) {
 			addName(&names.public, def, defs)
 		}
 	}
-	names.rollouts = rules.Rollouts(defs)
+	names.rollouts = findRollouts(defs, manifest.Level())
 	s.names = names
 	return names, nil
 }

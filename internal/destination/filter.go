@@ -276,6 +276,9 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	if f.mayCancelDeferred(d.record) {
 		return verdict{skip: skipIgnored}, f.cancelDeferred(ctx, d.record)
 	}
+	if delivered, err := d.deliveredEarlier(ctx); err != nil || delivered { // rule 38d
+		return verdict{skip: skipIgnored}, err
+	}
 	if d.initial { // the destination was a mirror with from: members
 		return verdict{skip: SkipRuleChanged}, nil
 	}

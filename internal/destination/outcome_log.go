@@ -131,7 +131,8 @@ func (l *outcomeLog) add(outcomes ...outcome) {
 		if unlogged || full {
 			continue
 		}
-		l.unflushed = append(l.unflushed, logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, ending: o.ending()})
+		e := logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, stored: o.stored.UnixMilli(), ending: o.ending()}
+		l.unflushed = append(l.unflushed, e)
 		notify(l.added)
 	}
 }

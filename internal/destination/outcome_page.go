@@ -31,10 +31,20 @@ type ending struct {
 type logEntry struct {
 	seq uint64
 	// at is the transition's time. A restore can give a sequence to another
-	// transition, which at tells apart.
+	// transition, which at usually tells apart: see isDeliveryOf.
 	at      int64
 	settled int64 // Unix milliseconds, like at
+	stored  int64 // when NATS stored the transition; pages do not keep it
 	ending
+}
+
+// isDeliveryOf reports whether the transition that now has e's sequence, with these times, was delivered.
+//
+// A backup copies the outcomes after the transitions. So it can list Ann's entry 7 as delivered, and lack that entry.
+// After the restore Bob's may become 7, and all entries of an announcement have one time. But his is stored after hers
+// was settled.
+func (e *logEntry) isDeliveryOf(at, stored int64) bool {
+	return e.Outcome == OutcomeDelivered && e.at == at && e.settled >= stored
 }
 
 // storedPage holds entries in order of sequence. Each row is four varints: the
@@ -105,7 +115,7 @@ func mergeEntries(stored, added []logEntry) []logEntry {
 		switch last := len(merged) - 1; {
 		case last < 0 || merged[last].seq != e.seq:
 			merged = append(merged, e)
-		case merged[last].Outcome != OutcomeDelivered || merged[last].at != e.at:
+		case !merged[last].isDeliveryOf(e.at, e.stored):
 			merged[last] = e
 		}
 	}

@@ -97,6 +97,8 @@ type delivery struct {
 	initial bool
 	// began is the subscription's, if initial is set. It is 0 in a redrive.
 	began uint64
+	// earlier is its term's, until a trigger has found it undelivered. It is nil unless it comes from the consumer.
+	earlier *earlierOutcomes
 	// gathered is set once it has passed a check. An initial entry waits for a full batch only then.
 	gathered bool
 	// reopened is set for the retry of an open entry, which is acknowledged already.

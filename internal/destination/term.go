@@ -61,6 +61,7 @@ type term struct {
 	busy  time.Time            // when it last had work
 	// delivered is the highest stream sequence that the consumer is known to have delivered.
 	delivered uint64
+	earlier   *earlierOutcomes // nil for a webhook
 
 	// These are reserved at the host until the term ends.
 	payloads int // the bytes of the bodies in held
@@ -227,6 +228,7 @@ func (s *subscription) hold(t *term, d *delivery) {
 	} else {
 		t.payloads += d.size
 	}
+	d.earlier = t.earlier
 	t.held[d.seq] = d
 	t.delivered = max(t.delivered, d.seq)
 	t.busy = d.arrived
@@ -315,7 +317,7 @@ func (s *subscription) completeNow(ctx context.Context, outcomes []outcome) {
 // since (rule 34b). The caller holds s.mu.
 func (s *subscription) beginTerm(pin string) {
 	s.endTerm()
-	s.term = &term{pin: pin, began: time.Now(), held: make(map[uint64]*delivery)}
+	s.term = &term{pin: pin, began: time.Now(), held: make(map[uint64]*delivery), earlier: newEarlierOutcomes(s.outcomes)}
 	notify(s.pollNow)
 }
 

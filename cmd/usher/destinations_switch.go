@@ -17,7 +17,7 @@ import (
 )
 
 // destinationStatus returns a stored destination's status, or an empty one if there is none. For channel/NAME,
-// it has only the pending transitions of the channel's campaigns.
+// it has only the pending transitions and waiting messages of the channel's campaigns.
 func destinationStatus(ctx context.Context, svc *destination.Service, name string) (*destination.Status, error) {
 	all, err := svc.Statuses(ctx)
 	if i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Name == name && s.Kind == destination.KindStored }); i >= 0 {
@@ -27,6 +27,8 @@ func destinationStatus(ctx context.Context, svc *destination.Service, name strin
 	for i := range all {
 		if control.KindChannel+"/"+all[i].Channel == name && all[i].Channel != "" {
 			sum.Mode, sum.Pending = preset.Trigger, sum.Pending+all[i].Pending
+			sum.Waiting += all[i].Waiting
+			sum.WaitingUnknown = sum.WaitingUnknown || all[i].WaitingUnknown
 		}
 	}
 	return sum, err
@@ -89,7 +91,12 @@ func switching(term *terminal, ofDestination, ofChannel switchFunc, effect strin
 		term.say("%s %s; the nodes follow within about a second", name, effect)
 		all, _ := service.Statuses(ctx) // only for the notes
 		for i := range all {
-			switch s := &all[i]; {
+			s := &all[i]
+			affected := s.Name == name || isChannel && s.Channel == target
+			if affected && s.MayHaveWaiting() {
+				term.say("note: %s has %s", s.Name, s.WaitingText())
+			}
+			switch {
 			case isChannel && s.Channel == target && s.Paused && !s.ChannelPaused:
 				term.say("note: %s has a pause of its own, and stays paused", s.Name)
 			case !isChannel && s.Name == name && s.ChannelPaused && !s.Paused:
@@ -121,22 +128,24 @@ waited longer than its max_age, by default an hour.`,
 				if !s.Restored {
 					return ""
 				}
-				return s.Name + " has " + count(s.Pending, "pending transition") + ", and sends the entries of current members; " +
-					"they may have had the message, or left, since the backup"
+				return s.Name + " has " + s.Unsent() + ", and sends the entries of current members; " +
+					"that repeats any that were sent since the backup, and their users may have left"
 			},
 			run: switching(term, (*destination.Service).ResumeAs, (*destination.Service).ResumeChannelAs, "is resumed"),
 		}.command(term),
 		destinationChange{
 			verb: "skip", short: "Drop a trigger's entries up to now, and continue",
 			long: `Resume a trigger without sending the entries up to now: those that are pending,
-and those of past deadlines that the nodes have yet to notice, as after a
-restore. They count as skipped, with the reason discarded. With channel/NAME,
-resume that channel without the entries of any of its campaigns.`,
+those that wait for their sending hours, and those of past deadlines that the
+nodes have yet to notice, as after a restore. They count as skipped, with the
+reason discarded. With channel/NAME, resume that channel without the entries of
+any of its campaigns.`,
 			warning: func(s *destination.Status) string {
-				if s.Pending == 0 || s.Mode != preset.Trigger {
+				nothingUnsent := s.Pending == 0 && !s.MayHaveWaiting()
+				if nothingUnsent || s.Mode != preset.Trigger {
 					return ""
 				}
-				return "this drops " + count(s.Pending, "pending transition") + " of " + s.Name
+				return "skipping " + s.Name + " drops " + s.Unsent()
 			},
 			run: switching(term, (*destination.Service).SkipAs, (*destination.Service).SkipChannelAs, "skips the entries up to now, and sends later ones"),
 		}.command(term),
@@ -168,21 +177,33 @@ func sayDiscarded(term *terminal, name string, result *destination.Discarded) er
 	return nil
 }
 
-// reportPaused names the destinations that a restore has paused, and says how to continue.
-func reportPaused(ctx context.Context, term *terminal, conn *bus.Conn) {
+// reportPaused names the destinations that a restore has paused, and says how to continue. It returns them.
+func reportPaused(ctx context.Context, term *terminal, conn *bus.Conn) []destination.Status {
 	all, err := destination.NewService(conn, destination.ServiceConfig{}).Statuses(ctx)
 	if err == nil && len(all) == 0 {
-		return
+		return nil
 	}
 	term.say("the destinations are paused, because their users may have had the message, or left, since the backup")
 	for i := range all {
-		term.say("  %-7s  %s: %d pending", cmp.Or(string(all[i].Mode), string(all[i].Kind)), all[i].Name, all[i].Pending)
+		s := &all[i]
+		line := fmt.Sprintf("  %-7s  %s: %d pending", cmp.Or(string(s.Mode), string(s.Kind)), s.Name, s.Pending)
+		if s.MayHaveWaiting() {
+			line += ", " + s.WaitingText()
+		}
+		term.say("%s", line)
 	}
 	term.say(`start the nodes and resend any lost events; then continue each, except in a drill (docs/backup.md):
-  usher destinations resume NAME   send what is pending; a mirror then adds users whose exit was not resent
-  usher destinations skip NAME     for a trigger: drop the entries up to then, and send later ones
+  usher destinations resume NAME   send what is pending or waiting, even if it was sent since the backup;
+                                   a mirror then adds users whose exit was not resent
+  usher destinations skip NAME     for a trigger: drop the entries up to then, also the waiting ones, and send later ones
   usher webhooks FILE --resume     or --skip: the same for webhooks`)
+	for i := range all {
+		if s := &all[i]; s.MayHaveWaiting() {
+			term.say("%s: %s", s.Name, s.RestoreChoice(conn.Now()))
+		}
+	}
 	if evaluation, err := conn.Definitions().Evaluation(ctx); err == nil && evaluation < pause.SkipEvaluation {
 		term.say("warning: a build before 0.3.0 cannot skip, and its webhooks ignore the pause: read docs/upgrade.md before you start one")
 	}
+	return all
 }

@@ -11,12 +11,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
@@ -324,13 +326,13 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 	if stored, _ := secret.NewStore(conn, secret.Keys{}).List(ctx); len(stored) > 0 {
 		term.say("stored secrets need the original key: put %s in the data directory, or pass `usher serve --secrets-key-file` or USHER_SECRETS_KEY", secret.KeyFile)
 	}
-	reportPaused(ctx, term, conn)
-	reportAnnouncements(ctx, term, conn)
+	paused := reportPaused(ctx, term, conn)
+	reportAnnouncements(ctx, term, conn, paused)
 }
 
 // reportAnnouncements names the running announcements, whose entries since the backup happen again. An ended one
 // has no members to send to, and a future one has sent nothing.
-func reportAnnouncements(ctx context.Context, term *terminal, conn *bus.Conn) {
+func reportAnnouncements(ctx context.Context, term *terminal, conn *bus.Conn, paused []destination.Status) {
 	_, definitions, err := conn.Definitions().Current(ctx)
 	if err != nil { // a backup that needs a migration has no announcements
 		return
@@ -338,10 +340,23 @@ func reportAnnouncements(ctx context.Context, term *terminal, conn *bus.Conn) {
 	schedules := control.New(conn, control.Config{}).Schedules(definitions)
 	for _, d := range definitions {
 		if s := schedules[d.Audience]; d.Announces() && s.Is(schedule.Running) {
-			term.say("warning: the announcement %s started at %s, and `resume` would send it again to all who got it since the backup\n"+
-				"  continue its triggers with `usher destinations skip NAME`, once its members have entered again", d.Audience, s.Format(s.Start))
+			term.say("warning: the announcement %s started at %s, and `resume` would send it again to all who got it since the backup\n  %s",
+				d.Audience, s.Format(s.Start), announcementAdvice(d.Audience, paused))
 		}
 	}
+}
+
+// announcementAdvice advises a skip, unless that would drop messages which wait for their sending hours.
+func announcementAdvice(announced usher.AudienceKey, paused []destination.Status) string {
+	for i := range paused {
+		s := &paused[i]
+		sendsIt := s.Audience == announced || s.Follows == announced
+		if sendsIt && s.MayHaveWaiting() {
+			return "but `skip` would drop the waiting messages of " + s.Name + ": see above"
+		}
+	}
+	return "continue its triggers with `usher destinations skip NAME`, once its members have entered again; " +
+		"those who have not had it then get nothing"
 }
 
 // assumedLag is how far behind a forwarder is taken to have been, if a backup lacks its position.

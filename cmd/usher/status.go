@@ -234,8 +234,8 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		if s := &all[i]; s.Awaits != nil {
 			term.print("%s: its entries wait, because %s; %s", s.Name, s.Awaits.Reason, s.Awaits.Advice)
 		}
-		if s := &all[i]; s.Deferred > 0 {
-			term.print("%s: %d deferred by quiet hours so far; PENDING omits those that still wait", s.Name, s.Deferred)
+		if s := &all[i]; s.Deferred > 0 || s.MayHaveWaiting() {
+			term.print("%s: %s, which PENDING omits; %d deferred so far", s.Name, s.WaitingText(), s.Deferred)
 		}
 		if s := &all[i]; s.ChannelPaused && !named[s.Channel] {
 			named[s.Channel] = true

@@ -125,8 +125,8 @@ func (s *Service) countDrop(ctx context.Context, edit control.Edit, drop *Drop) 
 	}
 	info := consumer.CachedInfo()
 	if after == nil {
-		deferred, failed := s.outcomeLog(info.Name).countDeferred(ctx)
-		drop.Pending = info.NumPending + uint64(info.NumAckPending) + deferred
+		deferred, failed := s.outcomeLog(info.Name).countDeferred(ctx, before.skipUntil())
+		drop.Pending = info.NumPending + uint64(info.NumAckPending) + deferred.total()
 		drop.DeadLetters, err = (&inspector{js: s.js}).deadLetters(ctx, info.Name)
 		return errors.Join(err, failed)
 	}

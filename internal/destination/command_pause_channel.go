@@ -22,6 +22,7 @@ type ChannelStatus struct {
 	PausedAt  time.Time `json:"pausedAt,omitzero"`
 	Campaigns int       `json:"campaigns" doc:"The destinations that send on it."`
 	Pending   uint64    `json:"pending" doc:"The sum of their pending transitions."`
+	Waiting   uint64    `json:"waiting,omitempty" doc:"The sum of their messages that wait for the sending hours."`
 }
 
 // loadChannelSwitch returns the switch of a channel that was created at the given time. It is zero without a name.
@@ -122,6 +123,7 @@ func (s *Service) Channels(ctx context.Context, statuses []Status) ([]ChannelSta
 			if statuses[j].Channel == c.Name {
 				c.Campaigns++
 				c.Pending += statuses[j].Pending
+				c.Waiting += statuses[j].Waiting
 			}
 		}
 		all[i] = c

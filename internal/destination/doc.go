@@ -58,6 +58,7 @@
 //
 //	filter.go                    filter        the checks on arrival, and before each attempt
 //	filter_barrier.go            barrier       a trigger's wait for the user's partition
+//	filter_delivered.go                        ignores the entries that an earlier term has delivered
 //	filter_gap.go                              a trigger's hold after a gap
 //	filter_rows.go               rowGate       a trigger's wait for a model's rows
 //	service_models.go            modelCache    what a trigger needs of the models in each revision
@@ -110,6 +111,7 @@
 //	status_rule.go                             a campaign whose audience is paused
 //	status_gap.go                              what holds a trigger; retiring a forwarder
 //	status_rows.go               RowsWait      which model and sync a trigger waits for
+//	status_waiting.go            mornings      counts the deferred messages; the choice after a restore
 //	status_workers.go            Workers       counts a group's waiting and busy workers
 //	status_consumers.go          Consumer      the clients' consumers, which belong to no destination
 //	outcome_log.go               outcomeLog    stores outcomes by sequence
@@ -117,7 +119,7 @@
 //	outcome_deferred.go                        finds and keeps the pages that have deferred entries
 //	outcome_report.go            Outcomes      the outcomes of an audience's entries
 //	outcome_user.go              Delivery      one user's transitions at each destination
-//	doctor.go                                  doctor's findings, with doctor_addresses.go and doctor_members.go
+//	doctor.go                                  doctor's findings, with the other doctor_ files
 //
 // Package workers speaks to a group's workers, and package outbound to receivers. Package preset is the contract of a
 // sender, and has a package for each vendor. Package catalog reads the documents, mapping evaluates their formulas, and

@@ -40,7 +40,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	for i := range all {
 		findings = append(findings, all[i].findings()...)
 	}
-	return slices.Concat(findings, s.examineGaps(ctx, all), s.examineDeferred(ctx))
+	return slices.Concat(findings, s.examineGaps(ctx, all), s.examineDeferred(ctx), s.examineMornings(ctx))
 }
 
 // Lag returns LagSeconds in whole seconds.
@@ -83,6 +83,9 @@ func (s *Status) findings() []bus.Finding {
 		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
 	if s.Deferred > 0 {
 		found += fmt.Sprintf("; %d deferred by quiet hours so far", s.Deferred)
+	}
+	if s.MayHaveWaiting() {
+		found += "; " + s.WaitingText()
 	}
 	if s.NoConsumer {
 		found, start = string(s.State)+": it has no consumer, so its pending transitions are not counted", consumerAdvice

@@ -298,7 +298,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.log.Warn("existing members are not sent", "reason", catalog.LateFromMembers)
 		}
 		if paused := e.readSwitch(info); paused {
-			e.log.Warn("the webhook is paused", "reason", restoreAdvice(d.Name, KindWebhook, d.Mode))
+			e.log.Warn("the webhook is paused", "reason", webhookRestoreAdvice)
 		}
 		err = newSubscription(e, consumer).run(ctx)
 	}

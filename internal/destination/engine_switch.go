@@ -176,16 +176,18 @@ func (s *Service) heldBack(ctx context.Context, d *stored) (bool, error) {
 	return r.Revision == d.Revision && r.State != StateRunning, nil
 }
 
-// restoreAdvice says how to end the pause that a restore began.
-func restoreAdvice(name string, kind Kind, mode preset.Mode) string {
-	const why = "a restore paused it, because its entries may have been sent or cancelled since the backup: resend any lost events; then "
-	switch {
-	case kind == KindWebhook:
-		return why + "`usher webhooks FILE --skip` drops the triggers' entries up to now, and `--resume` sends what is pending"
-	case mode == preset.Trigger:
-		return why + fmt.Sprintf("`usher destinations skip %s` drops the entries up to now, and `usher destinations resume %[1]s` sends them", name)
+const (
+	restoreReason = "a restore paused it, because its entries may have been sent or cancelled since the backup: resend any lost events; then "
+	// webhookRestoreAdvice is a webhook's [Status.restoreAdvice].
+	webhookRestoreAdvice = restoreReason + "`usher webhooks FILE --skip` drops the triggers' entries up to now, and `--resume` sends what is pending"
+)
+
+// restoreAdvice says how to end the pause that a restore began for a stored destination.
+func (s *Status) restoreAdvice(now time.Time) string {
+	if s.Mode == preset.Trigger {
+		return restoreReason + s.RestoreChoice(now)
 	}
-	return why + fmt.Sprintf("run `usher destinations resume %s`. Without those events, delete the mirror and apply it again without `from: members`", name)
+	return restoreReason + fmt.Sprintf("run `usher destinations resume %s`. Without those events, delete the mirror and apply it again without `from: members`", s.Name)
 }
 
 // readSwitch applies a webhook's skipKey, and reports whether a restore has paused it.

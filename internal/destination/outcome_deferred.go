@@ -108,13 +108,19 @@ func (l *outcomeLog) readMarked(ctx context.Context, index *outcomeIndex, visit 
 	return empty, nil
 }
 
-// countDeferred returns how many entries wait for a morning.
-func (l *outcomeLog) countDeferred(ctx context.Context) (n uint64, err error) {
+// countDeferred counts the entries that wait for each morning, without those that a skip has dropped.
+func (l *outcomeLog) countDeferred(ctx context.Context, skipUntil int64) (mornings, error) {
 	index, _, err := l.readIndex(ctx)
-	if err == nil {
-		_, err = l.readMarked(ctx, index, func(logEntry) { n++ })
+	if err != nil {
+		return nil, err
 	}
-	return n, err
+	waiting := make(mornings)
+	_, err = l.readMarked(ctx, index, func(e logEntry) {
+		if e.at > skipUntil {
+			waiting[e.Morning] = morning{messages: waiting[e.Morning].messages + 1, last: e}
+		}
+	})
+	return waiting, err
 }
 
 // examineDeferred returns a finding for each campaign that has recently had more deferred entries than it can keep.

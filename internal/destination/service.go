@@ -69,6 +69,7 @@ type Service struct {
 	rules    atomic.Pointer[revisionRules]
 	loads    loads
 	models   *modelCache
+	waiting  waitingCache
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -78,6 +79,7 @@ func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
 	s.id, s.self, s.jobs = rand.Text(), cfg.Self, newNodeJobs()
 	s.redriven = redriven{publish: s.announce, until: make(map[uint64]time.Time)}
+	s.waiting.counts = make(map[string]*waitingCount)
 	if s.self == nil {
 		s.self = func() string { return "" }
 	}
@@ -265,6 +267,17 @@ func (s *Service) statuses(ctx context.Context, in *inspector) ([]Status, error)
 		s.log.Debug("the triggers' states ignore their models", "err", err)
 	}
 	webhooks, err := in.webhooks(ctx)
+	for i, d := range all { // last, because a count may use up ctx
+		if d.invalid != nil {
+			continue
+		}
+		if d.campaign() {
+			s.addWaiting(ctx, d, &statuses[i])
+		}
+		if d.state.Restored {
+			statuses[i].Problem = statuses[i].restoreAdvice(in.now)
+		}
+	}
 	return slices.Concat(statuses, webhooks), err
 }
 
@@ -304,9 +317,6 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	}
 	changed := slices.MaxFunc([]time.Time{d.updated, d.state.At, d.channelState.At}, time.Time.Compare)
 	s.Starting = s.State == StateStopped && s.Problem == "" && in.now.Sub(changed) <= 2*restartWaitMax
-	if s.Restored {
-		s.Problem = restoreAdvice(s.Name, s.Kind, s.Mode)
-	}
 	return s, nil
 }
 

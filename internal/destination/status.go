@@ -56,6 +56,10 @@ type Status struct {
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
 
+	Waiting        uint64    `json:"waiting,omitempty" doc:"A campaign's messages that wait for their sending hours, up to a minute ago."`
+	WaitingUntil   time.Time `json:"waitingUntil,omitzero" doc:"When the first of them is due, or was."`
+	WaitingUnknown bool      `json:"waitingUnknown,omitempty" doc:"The waiting messages could not be counted."`
+
 	Hold *intake.Hold `json:"hold,omitempty" doc:"Set while a gap holds the oldest pending entry of a running trigger."`
 
 	Awaits *RowsWait `json:"awaits,omitempty" doc:"Set while a stored trigger sends nothing until a sync has loaded a model."`
@@ -151,7 +155,7 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 			return nil, err
 		}
 		if s.Restored = s.State == StatePaused; s.Restored {
-			s.Problem = restoreAdvice(name, KindWebhook, s.Mode)
+			s.Problem = webhookRestoreAdvice
 		}
 		all = append(all, s)
 	}

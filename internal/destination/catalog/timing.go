@@ -5,17 +5,22 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
+// MessageRate returns the most messages a second that a parsed destination sends, in full batches. 0 means no bound.
+func MessageRate(cfg *preset.Config) float64 {
+	encoder, _ := Encoder(*cfg) // parsing has reported any error
+	limits := encoder.Limits()
+	return limits.RequestRate(limits.Items) * float64(limits.Items)
+}
+
 // deliveryOf implements [control.Kind.Delivery].
 func deliveryOf(document, channel []byte) *schedule.Delivery {
 	cfg, err := parseJoined(document, channel)
 	if err != nil {
 		return nil
 	}
-	encoder, _ := Encoder(cfg) // parsing has reported any error
-	limits := encoder.Limits()
 	delivery := &schedule.Delivery{
 		Trigger: cfg.Mode == preset.Trigger,
-		Rate:    limits.RequestRate(limits.Items) * float64(limits.Items),
+		Rate:    MessageRate(&cfg),
 		MaxAge:  cfg.MaxAge,
 	}
 	if cfg.Policy != nil {

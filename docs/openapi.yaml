@@ -1825,6 +1825,11 @@ components:
           format: int64
           minimum: 0
           type: integer
+        waiting:
+          description: The sum of their messages that wait for the sending hours.
+          format: int64
+          minimum: 0
+          type: integer
       required:
         - name
         - paused
@@ -2231,6 +2236,18 @@ components:
           type: integer
         to:
           description: The preset of a stored destination.
+          type: string
+        waiting:
+          description: A campaign's messages that wait for their sending hours, up to a minute ago.
+          format: int64
+          minimum: 0
+          type: integer
+        waitingUnknown:
+          description: The waiting messages could not be counted.
+          type: boolean
+        waitingUntil:
+          description: When the first of them is due, or was.
+          format: date-time
           type: string
         workers:
           $ref: "#/components/schemas/DestinationWorkers"

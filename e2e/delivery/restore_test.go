@@ -270,3 +270,39 @@ func TestRestorePausesWebhooksWithoutReport(t *testing.T) {
 		stop()
 	}
 }
+
+func TestRetryDuringABackupRepeatsNoLaterMessage(t *testing.T) {
+	t.Parallel()
+	r := receive(t, func(c *call) int {
+		if c.Key == "ann" {
+			return http.StatusServiceUnavailable
+		}
+		return http.StatusOK
+	})
+	s, later := startSite(t, t.TempDir()), names("u", 100)
+	s.applyCart()
+	s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
+	s.add("ann")
+	s.until("her first attempt", func() bool { return r.count() > 0 })
+	s.add(later...)
+	s.until("the later outcomes are stored", func() bool {
+		activity, err := s.service.Activity(t.Context(), "push")
+		testutil.Must(s, err)
+		delivered := 0
+		for _, period := range activity.Periods {
+			delivered += period.Delivered
+		}
+		return delivered == len(later)
+	})
+	file := s.backup()
+	s.stop()
+
+	r.set(always(http.StatusOK))
+	s = startSite(t, restore(s.site, file))
+	s.await("push", func(s *destination.Status) bool { return s.Pending == 101 })
+	testutil.Must(s, s.service.Resume(t.Context(), "push"))
+	s.await("push", func(s *destination.Status) bool { return s.Pending == 0 })
+	if got, want := r.got()[len(later):], []string{"ann entered"}; !slices.Equal(got, want) {
+		t.Errorf("after the restore: got %q, want %q", got, want)
+	}
+}

@@ -32,7 +32,9 @@ func (p *parser) openingHours(n *parserNode, key string) *TimeOfDay {
 	c := p.timeOfDay(n, key, p.knownZone)
 	if c != nil && len(p.diags) == before && c.Hours() == (wallclock.Hours{}) {
 		p.report(c.Place, "no hour matches "+key,
-			"hours are 0 to 23, and a range does not wrap around midnight: for the night, list them, as in hour: [22, 23, 0, 1]")
+			"hours are 0 to 23, and a range does not wrap around midnight: "+
+				"to stay quiet from 21:00 to 09:00, write hour: {gte: 9, lt: 21}; "+
+				"to allow only the night, list its hours, as in hour: [22, 23, 0, 1]")
 	}
 	return c
 }

@@ -186,6 +186,7 @@ func TestUnknownZonesAreReported(t *testing.T) {
 		"when: {sum: n, of: A, gt: 1, per: {calendar: day, " + tz + "}}",
 		"when: {trait: pets, some: {due: {within_last: 1d, " + tz + "}}}",
 		"when: {event: A}, max_entries: {count: 1, per: day, " + tz + "}",
+		"when: {event: A}, enter_during: {hour: 9, " + tz + "}",
 		"when: {event: A}, carry: {today: {event: A, within: {this: day, " + tz + "}}}",
 	} {
 		defs, err := audience.Parse("a.yaml", []byte("{audience: a, "+definition+"}"))
@@ -193,7 +194,7 @@ func TestUnknownZonesAreReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := NewSightings(defs)
-		for _, zone := range []any{"Europe/Paris", "Pacific Time (US & Canada)", -8.0, nil} {
+		for _, zone := range []any{"Europe/Paris", "Pacific Time (US & Canada)", -8.0, nil, ""} {
 			s.Traits(&TraitUpdate{Traits: map[string]any{"address": map[string]any{"zone": zone}}}, 0)
 		}
 		got := s.Unread()

@@ -15,6 +15,7 @@ type zoneCheck struct {
 	found      int            // how often the trait had a value
 	unknown    int            // how often that named no zone
 	badSamples samples
+	lenient    bool // only enter_during uses it, which earlier releases did not check
 }
 
 // wantZones adds the zones of a definition that traits name, each once.
@@ -33,11 +34,19 @@ func (s *Sightings) wantZones(d *audience.Definition) {
 	if d.MaxEntries != nil {
 		want(d.Place, d.MaxEntries.Zone)
 	}
+	if hours := d.EnterDuring; hours != nil {
+		others := len(s.ofZones)
+		want(hours.Place, hours.TimeZone())
+		for _, added := range s.ofZones[others:] {
+			added.lenient = true
+		}
+	}
 }
 
 func (z *zoneCheck) take(traits map[string]any, zones *audience.Zones) {
 	v := lookup(traits, z.Trait)
-	if v.kind == missingValue {
+	blank := v.kind == textValue && v.text == "" // as from an empty cell
+	if v.kind == missingValue || blank {
 		return
 	}
 	if z.found++; v.zone(zones) == nil {
@@ -48,7 +57,7 @@ func (z *zoneCheck) take(traits map[string]any, zones *audience.Zones) {
 
 func (z *zoneCheck) finding() audience.Diagnostic {
 	return audience.Diagnostic{
-		Place: z.at,
+		Place: z.at, Lenient: z.lenient,
 		Message: fmt.Sprintf("the trait %s: %d of %d recorded values are not time zones, so %s applies to those users",
 			z.Trait, z.unknown, z.found, cmp.Or(z.Name, "UTC")),
 		Remedy: z.badSamples.String() + "; send an IANA name, such as America/Los_Angeles",

@@ -196,6 +196,7 @@ type applyReview struct {
 func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	if !r.repeated {
 		r.repeated = true
+		sayHours(r.term, r.documents.parsed, plan)
 		sayLogWarnings(r.term, plan.LogWarnings)
 		if plan.RecentEvents > 0 {
 			r.term.say("checked against %s of the log; other events may still match these conditions", count(plan.RecentEvents, "event"))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
 )
@@ -75,6 +76,21 @@ func sayMissedStart(term *terminal, listing *admin.Listing) {
 		if s := d.Schedule; s != nil && s.MissedStart {
 			term.say("warning: %s was not active everywhere at its start, %s, so people who qualified by then missed the announcement\n"+
 				"  apply a new start once nothing is pending: it reaches only those who were missed", d.Key, s.Format(s.Start))
+		}
+	}
+}
+
+// sayHours says what the hours of the added and changed audiences and channels mean.
+func sayHours(term *terminal, documents *control.Documents, plan *admin.Plan) {
+	for _, d := range documents.Definitions {
+		if d.EnterDuring != nil && !plan.Has(control.RefOf(d.Audience), control.Unchanged) {
+			term.say("%s: members enter only %s", d.Audience, schedule.ZoneInScope(schedule.DescribeHours(d.EnterDuring), d.Scope))
+		}
+	}
+	for _, doc := range documents.Resources {
+		ref := control.Ref{Kind: doc.Kind, Name: doc.Name}
+		if doc.Spec.Hours != nil && !plan.Has(ref, control.Unchanged) {
+			term.say("%s: sends only %s", ref, schedule.DescribeHours(doc.Spec.Hours))
 		}
 	}
 }

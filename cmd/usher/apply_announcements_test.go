@@ -85,3 +85,29 @@ func TestMissedStartIsReportedUntilANewOneIsMet(t *testing.T) {
 	mustRun(t, "backup", backup, "--nats", in.url)
 	wantParts(t, runIn(t, nil, "restore", backup, "--data", t.TempDir()), "the announcement news started at", "destinations skip")
 }
+
+func TestHoursAreExplainedAndTheirZonesChecked(t *testing.T) {
+	t.Parallel()
+	in := serveForTest(t)
+	command := func(args ...string) string { return runIn(t, nil, append(args, "--nats", in.url)...) }
+	wantParts(t, command("publish", "ann", `{"type": "identify", "traits": {"timezone": "Pacific", "zone": "Pacific"}}`), "exit 0")
+	wantParts(t, command("publish", "bob", `{"type": "identify", "traits": {"timezone": "", "zone": ""}}`), "exit 0")
+	wantParts(t, command("publish", "ann", `{"event": "Added"}`), "exit 0")
+	for _, c := range []struct{ trait, text, meaning string }{
+		{
+			"timezone", "{audience: a, when: {event: Added, within: 3d}, enter_during: {hour: {gte: 9, lte: 21}, tz: {trait: timezone}}}",
+			"a: members enter only from 09:00 to 22:00 (each person’s time zone, or else UTC)",
+		},
+		{
+			"zone", "{channel: mail, url: 'https://mail.example', address: {trait: email}, consent: none, send_during: {hour: 9, tz: {trait: zone}}}",
+			"channel/mail: sends only from 09:00 to 10:00",
+		},
+	} {
+		file := write(t, "hours.yaml", c.text)
+		unreadable := "the trait " + c.trait + ": 1 of 1 recorded values are not time zones"
+		wantParts(t, command("validate", file, "--from", "1h", "--strict"), "exit 0", unreadable)
+		wantParts(t, command("apply", file), "exit 0", c.meaning, unreadable)
+		table := write(t, "zones.csv", "id,"+strings.ToUpper(c.trait)+"\nann,Europe/Paris\n")
+		wantParts(t, command("sync", table, "--key", "id", "--dry-run"), fmt.Sprintf("does not set the trait %q", c.trait))
+	}
+}

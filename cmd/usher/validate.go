@@ -187,7 +187,8 @@ func (d *documents) trial(ctx context.Context, term *terminal, flags *validateFl
 		return nil, err
 	}
 	defer source.Close()
-	t := backtest.NewTrial(d.parsed.Definitions, flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), flags.sessionConfig())
+	set = flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders)
+	t := backtest.NewTrial(d.parsed.Definitions, set, flags.sessionConfig(), d.parsed.PersonalHours()...)
 	return t, withLogRemedy(t.Read(source, listBadLines(term)))
 }
 
@@ -201,6 +202,7 @@ func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*bac
 	if err != nil {
 		return nil, err
 	}
-	t := backtest.NewTrial(slices.DeleteFunc(slices.Clone(d.parsed.Definitions), listdef.IsReference), set, recorded.SessionConfig(&r.Settings))
+	definitions := slices.DeleteFunc(slices.Clone(d.parsed.Definitions), listdef.IsReference)
+	t := backtest.NewTrial(definitions, set, recorded.SessionConfig(&r.Settings), d.parsed.PersonalHours()...)
 	return t, t.ReadRecorded(ctx, r, time.Now().Add(-flags.from).UnixMilli())
 }

@@ -81,6 +81,10 @@ type Spec struct {
 	// channel's JSON, which is nil if there is none.
 	Channel string
 	Suits   func(channel []byte) error
+	// Campaign is set with Channel. It lacks the place and the channel's hours.
+	Campaign *schedule.Campaign
+	// Hours are a channel's send_during, or nil.
+	Hours *audience.TimeOfDay
 	// Listed is what each revision lists of a channel.
 	Listed *rules.Channel
 	// Feature, if set, names what needs the current NATS configuration files.

@@ -103,7 +103,6 @@ func (p *Plan) resourcesAfter(stored []Resource) (all []*plannedResource) {
 
 func (t *timingReview) run() {
 	all := slices.Collect(maps.Values(t.after))
-	isTimed := func(d *audience.Definition) bool { return d.Schedule != nil || d.EnterDuring != nil || d.Scope != "" }
 	isCampaign := func(r *plannedResource) bool { return r.channel != nil }
 	if !slices.ContainsFunc(all, isTimed) && !slices.ContainsFunc(t.resources, isCampaign) {
 		return // finding the dependents parses every formula
@@ -117,12 +116,28 @@ func (t *timingReview) run() {
 		d := t.after[key]
 		if t.affected[key] {
 			t.checkWithStored(d)
+			t.checkStop(d)
 		}
 		if status := schedule.Of(d, t.after, t.now); status != nil && schedule.IsActive(d, t.after) {
 			t.reviewDates(d, status)
 		}
 	}
 	t.reviewHours()
+	t.reviewCampaigns()
+}
+
+// isTimed reports whether the review can have a finding about a definition that no campaign reads.
+func isTimed(d *audience.Definition) bool {
+	if d.Schedule != nil || d.EnterDuring != nil || d.Scope != "" || d.HoldFor > 0 {
+		return true
+	}
+	waits := false
+	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
+		if _, ok := c.(*audience.Held); ok {
+			waits = true
+		}
+	})
+	return waits
 }
 
 // checkWithStored adds the warnings about a definition that only the stored ones reveal.
@@ -131,12 +146,9 @@ func (t *timingReview) checkWithStored(d *audience.Definition) {
 	if known[d.Audience] == nil {
 		known = t.before
 	}
-	said := schedule.Warnings(d, known, t.idle)
-	for _, w := range schedule.Warnings(d, t.after, t.idle) {
-		if !slices.ContainsFunc(said, func(other audience.Diagnostic) bool { return other.Message == w.Message }) {
-			w.Place = t.placeOf(d)
-			t.warnings = append(t.warnings, w)
-		}
+	for _, w := range schedule.FurtherWarnings(d, known, t.after, t.idle) {
+		w.Place = t.placeOf(d)
+		t.warnings = append(t.warnings, w)
 	}
 }
 
@@ -145,6 +157,18 @@ func (d *Documents) TimingWarnings(idle audience.Millis) (found audience.Diagnos
 	all := byKey(d.Definitions)
 	for _, def := range d.Definitions {
 		found = append(found, schedule.Warnings(def, all, idle)...)
+	}
+	return append(found, schedule.SeriesWarnings(campaignsOf(d.Resources), all)...)
+}
+
+// PersonalHours returns the send_during of the channels that read each recipient's zone, with the channel's place.
+func (d *Documents) PersonalHours() (found []*audience.TimeOfDay) {
+	for _, doc := range d.Resources {
+		if doc.Spec.Hours != nil && doc.Spec.Hours.ZoneTrait != "" {
+			hours := *doc.Spec.Hours
+			hours.Place = doc.Place
+			found = append(found, &hours)
+		}
 	}
 	return found
 }
@@ -178,5 +202,6 @@ func (t *timingReview) placeOf(d *audience.Definition) audience.Place {
 }
 
 func (t *timingReview) warnf(about *audience.Definition, remedy, format string, args ...any) {
-	t.warnings = append(t.warnings, audience.Diagnostic{Place: t.placeOf(about), Message: fmt.Sprintf(format, args...), Remedy: remedy})
+	message := fmt.Sprintf(format, args...)
+	t.warnings = append(t.warnings, audience.Diagnostic{Place: t.placeOf(about), Message: message, Remedy: remedy, Lenient: true})
 }

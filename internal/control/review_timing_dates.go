@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -146,12 +147,56 @@ func (t *timingReview) checkCancellation(d *audience.Definition, status *schedul
 	endsSooner := status.End != 0 && (!hadEnd || status.End < was.End)
 	switch {
 	case running && status.Is(schedule.Scheduled):
-		t.warnf(d, "first wait until nothing is pending, also for the morning",
+		t.warnf(d, "first wait until nothing is pending, also for the morning; "+pauseRemedy,
 			"postponing the start of %s removes its members, which cancels the unsent messages of %s for good", d.Audience, namesOf(triggers))
 	case endsSooner && (running || !status.Is(schedule.Ended)):
 		t.warnf(d, "", "the end of %s, %s, cancels the messages that %s has not sent by then", d.Audience, status.Format(status.End), namesOf(triggers))
 		t.warnings[len(t.warnings)-1].Note = !running
 	}
+}
+
+const pauseRemedy = "to stop sending for a while, use `usher destinations pause` instead, which keeps each message for its max_age"
+
+// checkStop warns of a pause or a shadow that interrupts an announcement. Its members have had their one entry, so
+// they do not return when the audience becomes active again.
+func (t *timingReview) checkStop(d *audience.Definition) {
+	old := t.before[d.Audience]
+	if old == nil || old.Status != audience.Active || d.Status == audience.Active {
+		return
+	}
+	var running []membership.AudienceKey
+	for key, other := range t.before {
+		if other.Announces() && schedule.IsActive(other, t.before) && schedule.Of(other, t.before, t.now).Is(schedule.Running) {
+			running = append(running, key)
+		}
+	}
+	var triggers []*plannedResource
+	for _, r := range t.resources {
+		interrupted := slices.ContainsFunc(running, func(announcement membership.AudienceKey) bool {
+			read := cmp.Or(r.audience(), announcement)
+			return schedule.Feeds(announcement, read, t.before) && t.removesMembers(d, read)
+		})
+		if interrupted && t.delivery(r) != nil && t.delivery(r).Trigger {
+			triggers = append(triggers, r)
+		}
+	}
+	if len(triggers) == 0 {
+		return
+	}
+	change := fmt.Sprintf("pausing %s", d.Audience)
+	if d.Status == audience.Shadow {
+		change = fmt.Sprintf("making %s a shadow", d.Audience)
+	}
+	t.warnf(d, pauseRemedy, "%s interrupts an announcement, which cancels the unsent messages of %s for good", change, namesOf(triggers))
+}
+
+// removesMembers reports whether an audience that becomes paused or a shadow takes members from a stored one, which
+// may be itself. A shadow is still evaluated, so it stops only its followers.
+func (t *timingReview) removesMembers(stopped *audience.Definition, key membership.AudienceKey) bool {
+	if !schedule.IsActive(t.before[key], t.before) || !schedule.Feeds(stopped.Audience, key, t.after) {
+		return false
+	}
+	return stopped.Status == audience.Paused || !schedule.IsActive(t.after[key], t.after)
 }
 
 func namesOf(resources []*plannedResource) string {

@@ -128,19 +128,10 @@ func (t *timingReview) checkEntryHours(r *plannedResource, d *audience.Definitio
 	}
 	if d.EnterDuring != nil {
 		t.warnf(d, remedy, "destination %s: %s still has the former hours of channel %s", r.Name, d.Audience, r.Channel)
-	} else if t.isLimited(d) && hours.Hours().LongestClosed() > 0 {
+	} else if schedule.IsLimited(d, t.after) && hours.Hours().LongestClosed() > 0 {
 		t.warnf(d, remedy, "destination %s: %s limits its entries, but lacks the hours of channel %s: whoever enters and exits at night uses up an entry without a message",
 			r.Name, d.Audience, r.Channel)
 	}
-}
-
-func (t *timingReview) isLimited(d *audience.Definition) bool {
-	for _, other := range t.after {
-		if other.Cap.Index(d.Audience) >= 0 {
-			return true
-		}
-	}
-	return d.MaxEntries != nil || d.Cooldown > 0
 }
 
 // RepeatableTriggers returns the stored triggers that can send twice when a user's trait timezone changes, because a

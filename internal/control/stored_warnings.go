@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -19,12 +20,8 @@ func (s *Service) StoredWarnings(ctx context.Context, definitions []*audience.De
 	d := &Documents{Definitions: written}
 	for i := range resources {
 		r := &resources[i]
-		kind, err := s.kinds.Find(r.Kind)
-		if err != nil {
-			return nil, err
-		}
 		place := audience.Place{File: Ref{r.Kind, r.Name}.String()}
-		if spec, err := kind.Parse(place.File, r.Spec); err == nil { // the status of an invalid one says so
+		if spec, err := s.kinds.parseStored(r); err == nil { // the status of an invalid one says so
 			for j := range spec.Warnings {
 				spec.Warnings[j].Place = place
 			}
@@ -37,6 +34,7 @@ func (s *Service) StoredWarnings(ctx context.Context, definitions []*audience.De
 		return nil, err
 	}
 	found = append(found, d.Warnings(idle)...)
+	found = append(found, schedule.MaxAgeWarnings(campaignsOf(d.Resources), all, s.conn.Now().UnixMilli())...)
 	for _, doc := range d.Resources {
 		if doc.Spec.Fit == nil {
 			continue

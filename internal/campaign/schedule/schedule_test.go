@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	daytime    = "{hour: {gte: 9, lt: 21}}"
+	daytime    = "{hour: {gte: 9, lt: 21}, tz: UTC}"
 	ownDaytime = "{hour: {gte: 9, lt: 21}, tz: {trait: timezone}}"
 	others     = `
 ---
@@ -24,6 +24,15 @@ const (
 {audience: late, when: {event: Added, within: 1d}, hold_for: 20h}
 ---
 {audience: lingering, when: {event: Added}, linger: 1d}
+---
+- {audience: day, when: {time: {hour: {gte: 9, lt: 21}}}}
+- {audience: day-vip, when: {all: [{audience: day}, {trait: vip, eq: true}]}}
+- {audience: day-lingering, when: {audience: day}, linger: 1d}
+- {audience: day-once, when: {audience: day}, cooldown: 7d}
+- {audience: birthday, when: {trait: born, yearly: true, within_last: 1d}}
+- {audience: later, when: {audience: late}, hold_for: 1h}
+- {audience: streak, when: {event: Added, within: 2d}, hold_for: 14d}
+- {audience: cycle, when: {all: [{audience: cycle}, {audience: cycle}]}}
 ---
 {audience: sale, when: {trait: vip, eq: true}, schedule: {start: 2027-11-26, end: 2027-11-30, tz: Europe/Paris}}
 `
@@ -51,7 +60,7 @@ func TestWarnings(t *testing.T) {
 	t.Parallel()
 	const night = "{any: [{time: {hour: {gte: 21}}}, {time: {hour: {lt: 9}}}]}"
 	const vip, byDay = "{trait: vip, eq: true}", ", enter_during: " + daytime
-	for _, c := range []struct{ fields, want string }{
+	checkWarnings(t, []warningCase{
 		{"when: {all: [" + vip + ", {time: " + daytime + "}]}, hold_for: 12h", "hold_for waits 12h, but the hours of a last at most 12h"},
 		{"when: {all: [" + vip + ", {time: " + daytime + "}]}, hold_for: 11h", ""},
 		{"when: {any: [" + vip + ", {time: " + daytime + "}]}, hold_for: 8d", ""},
@@ -71,7 +80,7 @@ func TestWarnings(t *testing.T) {
 		{"when: {event: Added, within: {this: day}}" + byDay, "before morning"},
 		{"when: {event: Added, count: 0, within: {this: day}}" + byDay, ""},
 		{"when: {event: Added, within: 1d}, hold_for: 1h" + byDay, ""},
-		{"when: {event: Added, within: 2d}, enter_during: {weekday: [mon, tue]}", "for up to 5d"},
+		{"when: {event: Added, within: 2d}, enter_during: {weekday: [mon, tue], tz: UTC}", "for up to 5d"},
 		{"when: {trait: starts, within_next: 3h}" + byDay, "before morning"},
 		{"when: " + vip + ", on_session_end: exit" + byDay, "before morning"},
 		{"when: {audience: late}, follow: true" + byDay, "before morning"},
@@ -88,7 +97,51 @@ func TestWarnings(t *testing.T) {
 		{"when: {audience: sale}, follow: true, schedule: {start: '2027-11-30T20:00'}" + byDay, ""},
 		{"when: {audience: sale}, follow: true, schedule: {start: '2027-11-30T20:00'}, enter_during: " + ownDaytime, "some time zones"},
 		{"when: {audience: sale}, follow: true, enter_during: " + ownDaytime, ""},
-	} {
+	})
+}
+
+func TestImpossibleWaitIsFoundThroughReferences(t *testing.T) {
+	t.Parallel()
+	checkWarnings(t, []warningCase{
+		{"when: {audience: day-vip}, hold_for: 1d", "another audience's hours, which last at most 12h"},
+		{"when: {audience: day-vip}, hold_for: 11h", ""},
+		{"when: {held: {audience: day}, for: 1d}", "held waits 1d"},
+		{"when: {audience: day-lingering}, hold_for: 1d", ""},
+		{"when: {audience: day, is: not_member}, hold_for: 1d", "at most 12h"},
+		{"when: {not: {audience: day-vip}}, hold_for: 1d", ""},
+		{"when: {none: [{audience: day-once}]}, hold_for: 1d", ""},
+		{"when: {audience: birthday}, hold_for: 2d", "a date matches for at most 1d"},
+		{"when: {audience: later}, hold_for: 3h", "lasts at most 3h"},
+		{"when: {audience: later}, hold_for: 2h", ""},
+		{"when: {audience: late}, hold_for: 1d", ""}, // the linter has warned
+		{"when: {audience: lingering}, hold_for: 1d", ""},
+		{"when: {audience: streak}, hold_for: 1d", ""},
+		{"when: {audience: cycle}, hold_for: 1d", ""},
+	})
+}
+
+func TestMistypedHoursAreWarnedOf(t *testing.T) {
+	t.Parallel()
+	const vip = "{trait: vip, eq: true}"
+	checkWarnings(t, []warningCase{
+		{"when: " + vip + ", enter_during: {hour: {between: [9, 21]}, tz: UTC}", "until 21:59"},
+		{"when: " + vip + ", enter_during: {hour: [9, 21], tz: UTC}", "only 09:00 to 09:59, and 21:00 to 21:59"},
+		{"when: " + vip + ", enter_during: {hour: {gte: 9}}", "has no tz"},
+		{"when: " + vip + ", enter_during: {hour: 9, tz: EST}", "daylight saving"},
+		{"when: " + vip + ", enter_during: {hour: 9, tz: {trait: timezone, else: EST}}", "daylight saving"},
+		{"when: " + vip + ", enter_during: {hour: [9, 10], tz: CET}", ""},
+		{"when: " + vip + ", enter_during: {hour: {in: [23, 0]}, tz: UTC}", ""}, // the console's 23:00 to 01:00
+		{"when: " + vip + ", enter_during: {hour: {between: [0, 23]}}", ""},
+		{"when: {time: {hour: {between: [9, 21]}}}", ""},
+	})
+}
+
+// warningCase has an audience's fields, and a part of its only warning, or "" if it gets none.
+type warningCase struct{ fields, want string }
+
+func checkWarnings(t *testing.T, cases []warningCase) {
+	t.Helper()
+	for _, c := range cases {
 		all := parse(t, "{audience: a, "+c.fields+"}"+others)
 		got := Warnings(all["a"], all, audience.SessionIdle)
 		if c.want == "" && len(got) == 0 {

@@ -112,3 +112,13 @@ func SameAnnouncement(earlier, d *audience.Definition) bool {
 func IsActive(d *audience.Definition, all Definitions) bool {
 	return d.Status == audience.Active && campaign.InactiveOriginal(d, all) == nil
 }
+
+// IsLimited reports whether an entry into an audience can prevent a later one.
+func IsLimited(d *audience.Definition, all Definitions) bool {
+	for _, other := range all {
+		if other.Cap.Index(d.Audience) >= 0 {
+			return true
+		}
+	}
+	return d.MaxEntries != nil || d.Cooldown > 0
+}

@@ -9,6 +9,24 @@ import (
 
 // Warnings returns the likely mistakes in a definition's dates and hours, for sessions that end after idle.
 func Warnings(d *audience.Definition, all Definitions, idle audience.Millis) audience.Diagnostics {
+	return warnings(d, all, all, idle)
+}
+
+// FurtherWarnings returns the mistakes that all definitions reveal, beyond those that [Warnings] and the linter have
+// found with the known ones.
+func FurtherWarnings(d *audience.Definition, known, all Definitions, idle audience.Millis) audience.Diagnostics {
+	return Without(warnings(d, all, known, idle), Warnings(d, known, idle))
+}
+
+// Without removes the warnings whose message has been reported.
+func Without(found, reported audience.Diagnostics) audience.Diagnostics {
+	return slices.DeleteFunc(found, func(w audience.Diagnostic) bool {
+		return slices.ContainsFunc(reported, func(other audience.Diagnostic) bool { return other.Message == w.Message })
+	})
+}
+
+// warnings leaves out what the linter finds with the definitions in linted.
+func warnings(d *audience.Definition, all, linted Definitions, idle audience.Millis) audience.Diagnostics {
 	if !d.IsAudience() {
 		return nil
 	}
@@ -19,6 +37,7 @@ func Warnings(d *audience.Definition, all Definitions, idle audience.Millis) aud
 			c.checkWait("held", held.For, held.Of)
 		}
 	})
+	c.checkReferredWindow(linted, idle)
 	c.checkEntityZone()
 	c.checkDates()
 	if hours := d.EnterDuring; hours != nil && EndsBeforeMorning(d, hours, all, idle) {
@@ -26,7 +45,7 @@ func Warnings(d *audience.Definition, all Definitions, idle audience.Millis) aud
 			"the rule of %s can end before morning: whoever qualifies while enter_during is closed, for up to %s, may never enter",
 			d.Audience, millis(hours.Hours().LongestClosed()))
 	}
-	return c.found
+	return append(c.found, HoursWarnings("enter_during of "+string(d.Audience), d.EnterDuring)...)
 }
 
 type checker struct {
@@ -45,6 +64,7 @@ func (c *checker) checkWait(key string, wait audience.Millis, when audience.Cond
 	if wait == 0 {
 		return
 	}
+	before := len(c.found)
 	for _, clock := range firstOfEachZone(when) {
 		if span := clockSpan(when, clock); span > 0 && span <= wait {
 			c.warnf(clock.Place, "to keep entries out of the night, move these hours to enter_during, which restarts no wait",
@@ -56,6 +76,9 @@ func (c *checker) checkWait(key string, wait audience.Millis, when audience.Cond
 			c.warnf(date.At(), "shorten the wait, or widen the range of dates",
 				"%s waits %s, but a date matches %s for at most %s: nobody completes the wait unless their date moves", key, wait, c.d.Audience, span)
 		}
+	}
+	if len(c.found) == before {
+		c.checkReferredTimes(key, wait, when)
 	}
 }
 

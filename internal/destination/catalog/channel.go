@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/campaign"
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
@@ -57,6 +58,8 @@ func ChannelResource() control.Kind {
 		spec.Warnings = append(spec.Warnings, limitWarnings(control.KindChannel, cfg.Name, file, src)...)
 		if cfg.Policy.Hours != nil {
 			spec.CheckLevel = checkHoursLevel
+			spec.Hours = cfg.Policy.Hours
+			spec.Warnings = append(spec.Warnings, schedule.HoursWarnings("send_during of channel "+cfg.Name, spec.Hours)...)
 		}
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))
@@ -116,6 +119,8 @@ func (r *reader) hours(n *yaml.Node, name string) *audience.TimeOfDay {
 		}
 	} else if err != nil {
 		r.reportf(n, "%v", err)
+	} else {
+		hours.Place = r.place(n)
 	}
 	return hours
 }

@@ -27,6 +27,7 @@ func Resource() control.Kind {
 		if cfg.To == preset.Workers {
 			spec.Feature = "a worker group"
 		}
+		spec.Campaign = campaignOf(&cfg, src)
 		cfg = alone(cfg)
 		spec.Suits = func(channel []byte) error {
 			_, err := OnChannel(cfg, channel)

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"github.com/usher-audiences/usher/internal/campaign/schedule"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
@@ -27,4 +28,17 @@ func deliveryOf(document, channel []byte) *schedule.Delivery {
 		delivery.Hours = cfg.Policy.Hours
 	}
 	return delivery
+}
+
+// campaignOf returns [control.Spec.Campaign] for a destination and its document.
+func campaignOf(cfg *preset.Config, src []byte) *schedule.Campaign {
+	if cfg.Channel == "" {
+		return nil
+	}
+	c := &schedule.Campaign{Name: cfg.Name, Channel: cfg.Channel, Audience: cfg.Audience, Require: cfg.Require}
+	if cfg.MaxAge == campaignMaxAge {
+		c.DefaultMaxAge = campaignMaxAge
+		c.StatesMaxAge = control.StatesMaxAge(escapeForYAML(src))
+	}
+	return c
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // These tests cover the control service's review of dates and hours, which needs real destinations and channels.
@@ -132,7 +133,7 @@ func TestStartThatPassesDuringTheConfirmationIsRefused(t *testing.T) {
 func TestReviewNamesTheSendersOfAnAnnouncement(t *testing.T) {
 	t.Parallel()
 	r := newTimingRig(t, channelWith("rate: 10/s"), mailCampaign("sale", vipRule), announcement("start: 2090-01-01"),
-		mailCampaign("second", "when: {audience: news}, follow: true"),
+		"{audience: second, when: {audience: news}, follow: true}", "{destination: second, audience: second, channel: mail, max_age: 1h}",
 		"{destination: all, to: workers, mode: trigger}", "{destination: archive, to: workers}")
 	for _, c := range []struct{ text, want string }{
 		{announcement("start: 2090-01-01"), ""},
@@ -160,7 +161,7 @@ func TestReviewWarnsOfDatesThatLoseMessages(t *testing.T) {
 	t.Parallel()
 	sale := func(end string) string { return "{audience: sale, " + vipRule + ", schedule: {end: " + end + "}}" }
 	r := newTimingRig(t, channelWith("rate: 10/s"), sale("2090-06-01"), announcement("start: 2020-01-01"),
-		"{destination: push, audience: news, channel: mail}")
+		"{destination: push, audience: news, channel: mail, max_age: 3d}")
 	r.review(sale("2090-07-01"))
 	r.review(sale("2090-05-01"), "the end of news, 2090-05-02 00:00 UTC, cancels the messages that push")
 	r.review(announcement("start: 2090-01-01"), "postponing the start of news")
@@ -219,4 +220,120 @@ func TestRepeatableTriggersReadTheUsersZoneWithoutALimit(t *testing.T) {
 	if want := []control.Trigger{{Destination: "birthday", Audience: "birthday"}, {Destination: "follower", Audience: "follower"}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+}
+
+// wantStored checks that doctor gets exactly one warning with each of some texts.
+func (r *timingRig) wantStored(want ...string) {
+	r.t.Helper()
+	_, definitions, err := r.Conn().Definitions().Current(r.t.Context())
+	testutil.Must(r.t, err)
+	resources, err := r.AllResources(r.t.Context())
+	testutil.Must(r.t, err)
+	got, err := r.StoredWarnings(r.t.Context(), definitions, resources, audience.SessionIdle)
+	testutil.Must(r.t, err)
+	wantLenient(r.t, got, want...)
+}
+
+func wantLenient(t *testing.T, got audience.Diagnostics, want ...string) {
+	t.Helper()
+	got = slices.DeleteFunc(got, func(w audience.Diagnostic) bool { return w.Note })
+	matches := func(w audience.Diagnostic, text string) bool {
+		return w.Lenient && w.Edit == nil && strings.Contains(w.String(), text)
+	}
+	if !slices.EqualFunc(got, want, matches) {
+		t.Errorf("got %v, want lenient warnings with %q", got, want)
+	}
+}
+
+func TestAnnouncementWithTheDefaultMaxAgeIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	const (
+		push    = "{destination: push, audience: news, channel: mail}"
+		stated  = "{destination: push, audience: news, channel: mail, max_age: 1h}"
+		warning = "has the default max_age of 1h"
+	)
+	sale := func(end string) string { return "{audience: sale, " + vipRule + ", schedule: {end: '" + end + "'}}" }
+	r := newTimingRig(t, channelWith("rate: 10/s"), "{audience: sale, "+vipRule+"}", announcement("start: 2090-01-01"), push)
+	r.wantStored("max_age: 3d")
+	r.review(push, warning)
+	r.review(stated)
+	wantLenient(t, r.review(sale("2090-01-02T05:30"), warning).Warnings, "max_age: 1d6h")
+	r.review(sale("2090-01-01T01:00"))
+	r.review(mailCampaign("coupon", "follow: true, when: {audience: news}"), "coupon "+warning)
+	r.review(mailCampaign("reminder", "follow: true, when: {audience: news}, hold_for: 1d"))
+	r.review(mailCampaign("cart", "follow: true, when: {all: [{audience: news}, {event: Added}]}"))
+
+	r.store(stated)
+	r.wantStored()
+	r.review(sale("2090-01-05"))
+	r.store(push, announcement("start: 2020-01-01, end: 2020-01-05"))
+	r.wantStored()
+}
+
+func TestStoppingARunningAnnouncementIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	const sale, cancels = "{audience: sale, " + vipRule + "}", " interrupts an announcement, which cancels the unsent messages of push for"
+	with := func(status, text string) string { return "{status: " + status + ", " + text[1:] }
+	news := announcement("start: 2020-01-01")
+	r := newTimingRig(t, channelWith("rate: 10/s"), mailCampaign("sale", vipRule), news,
+		"{destination: push, audience: news, channel: mail, max_age: 3d}", "{destination: archive, to: workers}")
+	wantLenient(t, r.review(with("paused", news), "pausing news"+cancels).Warnings, "usher destinations pause")
+	r.review(with("shadow", news), "making news a shadow"+cancels)
+	r.review(with("paused", sale), "pausing sale"+cancels)
+	r.review(with("shadow", sale), "making sale a shadow"+cancels)
+
+	r.store(strings.Replace(news, "follow: true, ", "", 1))
+	r.review(with("paused", sale), cancels)
+	r.review(with("shadow", sale))
+
+	for _, idle := range []string{announcement("start: 2090-01-01"), announcement("start: 2020-01-01, end: 2020-02-01"), with("paused", news)} {
+		r.store(idle)
+		r.review(with("paused", sale))
+	}
+}
+
+func TestRemindersThatOneNightJoinsAreWarnedOfOnce(t *testing.T) {
+	t.Parallel()
+	const cart, together = "when: {event: Added, within: 3d}, hold_for: ", "first and second can reach a person together"
+	channel := channelWith("send_during: " + nineToNine)
+	first, second := mailCampaign("first", cart+"1h, schedule: {end: 2090-01-01}"), mailCampaign("second", cart+"4h")
+	r := newTimingRig(t, channel, strings.Replace(channel, "mail", "sms", 1), first, "{audience: vip, "+vipRule+"}")
+	r.review(second, together)
+	r.review(strings.Replace(second, "mail", "sms", 1))
+	r.review(strings.Replace(second, "mail", "mail, require: vip", 1), "not declared as a consent")
+	for _, fields := range []string{
+		cart + "1h", cart + "13h", cart + "4h, status: paused", cart + "4h, schedule: {start: 2091-01-01}",
+		"follow: true, when: {audience: first}, hold_for: 3h",
+	} {
+		r.review(mailCampaign("second", fields))
+	}
+
+	whole := strings.Join([]string{channel, first, second}, "\n---\n")
+	wantLenient(t, r.dryRun(whole).Documents.Warnings(audience.SessionIdle), together)
+	r.review(whole) // the file's own check has warned
+	r.store(second)
+	r.wantStored(together)
+	r.review(mailCampaign("unrelated", vipRule))
+
+	r.store(channelWith("rate: 1/s"))
+	r.wantStored()
+	r.review(channel, together)
+	r.review(mailCampaign("first", cart+"1h, enter_during: "+nineToNine), together)
+}
+
+func TestImpossibleWaitIsFoundThroughStoredAudiences(t *testing.T) {
+	t.Parallel()
+	const cart, waits = "{audience: cart, when: {event: Added, within: 1d}}", "{audience: a, when: {audience: cart}, hold_for: 2d}"
+	r := newTimingRig(t, cart, "{audience: day, when: {time: "+nineToNine+"}}")
+	r.review("{audience: a, when: {held: {audience: day}, for: 1d}}", "at most 12h")
+	r.review(waits, "at most 1d")
+	r.review(cart + "\n---\n" + waits) // the linter has warned
+}
+
+func TestMistypedHoursOfAChannelAreWarnedOfAtTheirLine(t *testing.T) {
+	t.Parallel()
+	text := channelWith("\n  send_during: {hour: {between: [9, 21]}}")
+	parsed, err := control.Kinds{ChannelResource()}.Parse(map[string][]byte{"a.yaml": []byte(text)})
+	testutil.Must(t, err)
+	wantLenient(t, parsed.Warnings(audience.SessionIdle), "for 09:00 to 21:00, write hour: {gte: 9, lt: 21}", "a.yaml:2:")
 }

@@ -27,15 +27,27 @@ const (
 
 // CheckRecent reports values of recent events that cannot be compared or are misread, and conditions that no event or
 // stored trait satisfies. It states such an absence only if it has read the whole log in its time. It returns how many
-// events it read. It downloads no rows, so it checks only the id of a path that reads a model.
-func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
+// events it read. It downloads no rows, so it checks only the id of a path that reads a model. It also checks the
+// zones of the sending hours of any channels.
+func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time,
+	sending ...*audience.TimeOfDay,
+) (found audience.Diagnostics, events int, err error) {
 	c, err := newLogCheck(ctx, conn, definitions)
 	if err != nil {
 		return nil, 0, err
 	}
-	c.sightings = c.set.Sightings(definitions)
+	c.sightings = c.set.Sightings(withHours(definitions, sending))
 	found, err = c.run(ctx, now)
 	return found, c.events, err
+}
+
+// withHours adds a definition for each channel's hours, because the linter takes only definitions.
+func withHours(definitions []*audience.Definition, sending []*audience.TimeOfDay) []*audience.Definition {
+	all := slices.Clone(definitions)
+	for _, hours := range sending {
+		all = append(all, &audience.Definition{When: &audience.Group{Kind: audience.All}, EnterDuring: hours})
+	}
+	return all
 }
 
 // RecentMisreadings is [CheckRecent] for [rules.Sightings.Misreadings] alone. It also reads the models' newest rows,

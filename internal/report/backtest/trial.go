@@ -42,9 +42,9 @@ type Trial struct {
 	recorded    audience.Diagnostics // the findings of ReadRecorded, with what their edits would lose
 }
 
-// NewTrial returns a trial of definitions that are part of set.
-func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
-	sightings := set.Sightings(definitions)
+// NewTrial returns a trial of definitions that are part of set, and of the sending hours of any channels.
+func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config, sending ...*audience.TimeOfDay) *Trial {
+	sightings := set.Sightings(withHours(definitions, sending))
 	sightings.LinkCalls(sessions.LinkCalls)
 	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: sightings, churn: make(map[membership.AudienceKey]churn)}
 }

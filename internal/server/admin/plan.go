@@ -172,7 +172,8 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	if r.Documents == nil {
 		return plan, ctx.Err()
 	}
-	if len(plan.Stops) == 0 && !plan.Cancels && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
+	readsData := len(r.Documents.Definitions) > 0 || len(r.Documents.PersonalHours()) > 0
+	if len(plan.Stops) == 0 && !plan.Cancels && readsData { // a large log takes seconds, and a stop must not wait
 		d.checkLog(ctx, planned.Documents, plan)
 	}
 	if len(plan.Stops) == 0 && !plan.Cancels {
@@ -202,7 +203,7 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	if short, err := backtest.CheckBackfill(ctx, d.conn, changed, time.Now()); err == nil {
 		plan.LogWarnings = Warnings(documents.Sorted(short))
 	}
-	unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now())
+	unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now(), documents.PersonalHours()...)
 	if err != nil {
 		return
 	}

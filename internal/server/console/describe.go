@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -25,7 +26,7 @@ func describeRule(d *audience.Definition) []Line {
 	}
 	lines := describeCondition(d.When, 0, "")
 	for i := range lines {
-		lines[i].Text = zoneInScope(lines[i].Text, d.Scope)
+		lines[i].Text = schedule.ZoneInScope(lines[i].Text, d.Scope)
 	}
 	return lines
 }
@@ -162,7 +163,7 @@ func describeLeaf(c audience.Condition) string {
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
 	case *audience.TimeOfDay:
-		return "are now within the hours " + describeHours(c)
+		return "are now within the hours " + schedule.DescribeHours(c)
 	default: // a new kind, which TestEveryKindInWords reports
 		return strings.TrimSpace("match the condition " + c.Label() + " " + c.Needs())
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -101,7 +102,7 @@ func describeZone(z audience.TimeZone) string {
 		return ""
 	}
 	if z.Trait != "" {
-		return " (" + nameZone(z) + ")"
+		return " (" + schedule.DescribeZone(z) + ")"
 	}
 	return " in " + z.String()
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/campaign/schedule"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -14,7 +15,7 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 	var terms []string
 	add := func(applies bool, format string, args ...any) {
 		if applies {
-			terms = append(terms, zoneInScope(fmt.Sprintf(format, args...), d.Scope))
+			terms = append(terms, schedule.ZoneInScope(fmt.Sprintf(format, args...), d.Scope))
 		}
 	}
 	if s := d.Schedule; s != nil {
@@ -23,7 +24,7 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 	}
 	add(d.HoldFor > 0, "They enter once that has been true for %s.", describeDuration(d.HoldFor))
 	if d.EnterDuring != nil {
-		add(true, "They enter only %s, and wait at other times.", describeHours(d.EnterDuring))
+		add(true, "They enter only %s, and wait at other times.", schedule.DescribeHours(d.EnterDuring))
 	}
 	add(d.Linger > 0, "Members stay for %s after they stop matching.", describeDuration(d.Linger))
 	add(d.Cooldown > 0, "After an exit they cannot enter for %s.", describeDuration(d.Cooldown))

@@ -86,6 +86,7 @@ func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitU
 		if d.Consent() != "" {
 			uses.add(d.Consent()).consent = new(rules.ConsentOf(d))
 		}
+		uses.addZone(d.EnterDuring)
 		for _, root := range d.Roots() {
 			audience.Walk(root, func(c audience.Condition) {
 				for _, read := range audience.TraitsRead(c) {
@@ -110,12 +111,31 @@ func (u traitUses) addAddresses(ctx context.Context, svc *control.Service) error
 	}
 	channels, err := svc.Resources(ctx, control.KindChannel)
 	for i := range channels {
-		var channel struct{ Address struct{ Trait string } }
-		if json.Unmarshal(channels[i].Spec, &channel) == nil { // an invalid one sends nothing
-			u.add(channel.Address.Trait)
-		}
+		u.addChannel(channels[i].Spec)
 	}
 	return err
+}
+
+// addChannel notes the traits with a recipient's address and time zone.
+func (u traitUses) addChannel(document []byte) {
+	var channel struct {
+		Address struct{ Trait string } `json:"address"`
+		Hours   json.RawMessage        `json:"send_during"`
+	}
+	if json.Unmarshal(document, &channel) != nil {
+		return // an invalid one sends nothing
+	}
+	u.add(channel.Address.Trait)
+	if hours, err := audience.ParseHours("send_during", channel.Hours); err == nil {
+		u.addZone(hours)
+	}
+}
+
+// addZone notes the trait that names the zone of some hours, which may be nil.
+func (u traitUses) addZone(hours *audience.TimeOfDay) {
+	if hours != nil && hours.ZoneTrait != "" {
+		u.add(hours.ZoneTrait)
+	}
 }
 
 // add notes a path and its parents, and returns the path's use.

@@ -376,7 +376,7 @@ web-check: web ## fail if the committed web pages differ from what the sources b
 
 .PHONY: browser
 browser: test-binary bin/installed/web bin/installed/sdk bin/installed/chromium ## the web pages and the npm package in Chromium
-	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) npm test
+	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) CHROMIUM_SHELL=$$(command -v chromium-headless-shell) npm test
 
 # Like browser, it packs sdk/js and clears Playwright's results, so the two cannot run at the same time.
 .PHONY: nextjs

@@ -29,7 +29,7 @@ bin/installed:
 	@mkdir -p $@
 
 bin/installed/chromium:
-	$(call apt,command -v chromium,chromium)
+	$(call apt,command -v chromium,chromium chromium-headless-shell)
 	@touch $@
 
 bin/installed/databases:

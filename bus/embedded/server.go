@@ -164,6 +164,7 @@ func Start(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded server in %s: %w", cfg.Data, err)
 	}
+	storedir.Repair(cfg.Data, cfg.Logger)
 	broken := make(chan string, 1)
 	unread, err := removeBrokenSettings(cfg.Data)
 	var s *server.Server

@@ -1,4 +1,4 @@
-// Package storedir checks a NATS server's directory before the server starts.
+// Package storedir checks and repairs a NATS server's directory before the server starts.
 //
 // A server that cannot open a file only logs that, and starts without the stream or consumer. Such files remain after
 // a run as another user, such as root.

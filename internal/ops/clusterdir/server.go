@@ -67,6 +67,7 @@ func StartServer(folder string, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	storedir.Repair(options.StoreDir, log)
 	s, err := server.NewServer(options)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())

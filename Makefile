@@ -136,7 +136,7 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 # The soak test is the longest step. The idle lane has the work without timeouts, and gets the CPU time that is left.
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the platforms, Firefox, WebKit, MySQL, growth, rolling upgrades, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | soak | idle: race-all-build sim properties'
+	@RELEASES=all SEEDS=1000 $(LANES) 'test-binary | release-install' 'release-stages | soak | idle: race-all-build sim properties entities'
 
 # The first stage mostly waits, and its faults need a quiet machine. The later ones need CPU.
 .PHONY: release-stages

@@ -152,6 +152,34 @@ func (k *killing) checkBack() {
 	}
 }
 
+// awaitErasedSnapshots waits until no snapshot's subject encodes an erased id. A kill can restore a replaced snapshot,
+// which the cleaner's search deletes after the restart (rule 11h).
+func (k *killing) awaitErasedSnapshots() {
+	if k.nodes[0].Cmd.Path != usherBinary(k.t) {
+		return // 0.9.0 stores an empty snapshot for a deadline during an erasure
+	}
+	conn, err := bus.Connect(k.t.Context(), bus.Config{URL: k.url()})
+	testutil.Must(k.t, err)
+	defer conn.Close()
+	installation, err := conn.Installation(k.t.Context())
+	testutil.Must(k.t, err)
+	layout := installation.Snapshots()
+	testutil.Eventually(k.t, func() error {
+		for _, stream := range layout.Streams() {
+			err := conn.Copy(k.t.Context(), stream, func(m bus.Stored) error {
+				if key, _ := layout.Key(m.Subject); strings.Contains(key, goneMark) {
+					return fmt.Errorf("%s holds a snapshot of %s, of %v", stream, key, time.Unix(0, m.Time))
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // auditErased checks that no stream holds data of an erased user.
 func auditErased(t *testing.T, conn *bus.Conn, partitions int) {
 	t.Helper()

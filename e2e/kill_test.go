@@ -103,6 +103,7 @@ func (k *killing) run() {
 	k.finishFeed()
 	k.awaitQuiet()
 	k.checkBack()
+	k.awaitErasedSnapshots()
 	k.node.Stop(t)
 	t.Logf("%d kills under load, %d during recovery; %d users erased; %d keys, %d sessions at most, %d passivations seen",
 		k.kills, k.inRecovery, k.erased, load.keys, k.sessionsMax(), k.passivations+k.passivated)

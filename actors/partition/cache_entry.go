@@ -29,6 +29,7 @@ type entry struct {
 
 	reconcile    reconcilePhase
 	missedChange bool // the loaded snapshot is not valid under sweptTo: its successor was lost
+	wasErased    bool // an erasure has deleted its snapshot
 
 	visitor   bool     // had a live event; see userCache
 	promoted  bool     // its deadline is among the visitors'; see timerIndex

@@ -68,6 +68,9 @@ func (uc *userCache) activateNew(e *entry, in SnapshotRead) {
 	if uc.m.editor.awaitIndexes(in) {
 		return
 	}
+	if e.wasErased {
+		uc.dropLoneChanges(e)
+	}
 	empty := &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never}
 	uc.activate(e, empty)
 }

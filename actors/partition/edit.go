@@ -145,14 +145,19 @@ func (ed *editor) awaitIndexes(in SnapshotRead) bool {
 // for the user, that is the revision before it, so that sendMissed delivers the change.
 func (ed *editor) blankRevision(e *entry) uint64 {
 	for _, c := range ed.changes {
-		if c.revision > e.createdUnder || c.backfill == nil {
-			continue
-		}
-		if c.backfillOf(e.key) != nil || ed.m.backfiller.resultPage(c.stored, e.key) != nil {
+		if c.revision <= e.createdUnder && ed.backfills(c, e.key) {
 			return c.before
 		}
 	}
 	return e.createdUnder
+}
+
+// backfills reports whether a change has a backfill for a key, in memory or stored. See awaitIndexes.
+func (ed *editor) backfills(c *change, key membership.UserKey) bool {
+	if c.backfill == nil {
+		return false
+	}
+	return c.backfillOf(key) != nil || ed.m.backfiller.resultPage(c.stored, key) != nil
 }
 
 // dropCheckpointed drops the changes and rule sets that the checkpoint has passed, unless a user is loading

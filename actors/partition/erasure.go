@@ -274,7 +274,9 @@ func (er *eraser) onErased(in Erased) {
 	er.m.scanner.onErased(e.key)
 	er.m.publisher.reportErased(e)
 	e.erasure, e.records, e.storedRevision, e.createdUnder = nil, nil, 0, x.at.revision
+	e.wasErased = true
 	er.cutLinks(e, x)
+	er.m.cache.dropLeadingTicks(e)
 	unscanned := x.restored && er.m.cfg.StagedErasure && er.m.phase == running // the takeover scan skips it
 	if len(e.held) > 0 || unscanned || e.inUpgrade {
 		er.m.cache.load(e)

@@ -131,7 +131,7 @@ test-all: test test-rest ## test and test-rest
 # The simulations use the CPU time that the other stages leave while they wait. In stage-e2e, the linter does.
 .PHONY: test-rest
 test-rest: ## the other unit tests and simulations, linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
-	@BESIDE_BROWSER='stage-unit stage-race' $(LANES) stage-e2e 'stage-static stage-network stage-clients | idle: stage-sim'
+	@BESIDE_BROWSER=stage-unit AFTER_BROWSER=stage-race $(LANES) stage-e2e 'stage-static stage-network stage-clients | idle: stage-sim'
 
 # The soak test is the longest step. The idle lane has the work without timeouts, and gets the CPU time that is left.
 .PHONY: release-check
@@ -194,10 +194,10 @@ stage-e2e:
 stage-static:
 	@$(LANES) 'web-check | alerts site workflows'
 
-# The browser tests take longest, and use less than one core. BESIDE_BROWSER names further steps for that time.
+# Each lane uses about one core. AFTER_BROWSER and BESIDE_BROWSER name further steps for them.
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat kill-mixed-short $(BESIDE_BROWSER)'
+		'browser nextjs $(AFTER_BROWSER) | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat kill-mixed-short $(BESIDE_BROWSER)'
 
 stage-unit:
 	@$(LANES) unit-rest

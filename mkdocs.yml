@@ -153,4 +153,8 @@ nav:
       - docs/internals/architecture.md
       - docs/internals/protocol.md
       - CONTRIBUTING.md
+      - docs/internals/testing.md
+      - docs/internals/presets.md
+      - docs/internals/releasing.md
+      - docs/internals/nats-server.md
       - SECURITY.md

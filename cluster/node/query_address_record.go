@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
@@ -88,6 +90,7 @@ func (s *services) readAddressesQuery() api.Query {
 		err := eachAddress(ctx, r.Addresses, func(ctx context.Context, i int) error {
 			status, err := s.addressRecord(ctx, r.Addresses[i], "", "")
 			if err == nil {
+				maps.DeleteFunc(status.Slots, func(name string, _ int) bool { return strings.HasPrefix(name, internalSlotPrefix) })
 				records[i] = *status
 			}
 			return err

@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -20,15 +18,22 @@ import (
 // Package campaign decides who gets a channel's message. The node reads the facts, and reserves the slots.
 
 const (
+	// internalSlotPrefix begins the names of the slots that count towards no channel's limit.
+	internalSlotPrefix = "/"
+
 	// A token that its vendor no longer knows is a slot of the recipient on unregisteredChannel, which is no valid
 	// name. So it follows a merge, and is erased with the user.
-	unregisteredChannel = "/unregistered"
+	unregisteredChannel = internalSlotPrefix + "unregistered"
 	unregisteredFor     = 30 * 24 * time.Hour
 )
 
 // channelRecipient completes a recipient for a channel, or returns why they are skipped.
 func (s *services) channelRecipient(ctx context.Context, r *destination.RecipientRequest, user *contact, to *destination.Recipient) (*destination.Recipient, error) {
-	a, err := s.admit(ctx, r, user)
+	announcement, err := s.announcementOf(ctx, r, user)
+	if err != nil {
+		return nil, err
+	}
+	a, err := s.admit(ctx, r, user, announcement)
 	switch {
 	case errors.Is(err, errBehind) || retryable(err):
 		return &destination.Recipient{Behind: true}, nil
@@ -43,14 +48,12 @@ func (s *services) channelRecipient(ctx context.Context, r *destination.Recipien
 		slot := rules.Slot{Channel: unregisteredChannel, Message: campaign.TokenHash(token), Until: s.node.conn.Now().Add(unregisteredFor).UnixMilli()}
 		return s.reserveUser(ctx, user, slot, audience.CapCountMax)
 	}
-	if r.Policy.Limit > 0 {
-		to.Slot = (&reservation{services: s, request: r, user: user, admitted: a}).slot()
-	}
+	to.Slot = (&reservation{services: s, request: r, user: user, admitted: a, announcement: announcement}).slot()
 	return to, nil
 }
 
 // admit reads the records of a recipient's addresses, and returns the channel's decision.
-func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, user *contact) (*campaign.Admission, error) {
+func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, user *contact, announcement string) (*campaign.Admission, error) {
 	policy := *r.Policy
 	if policy.NeedsRegion(user.state().Address) {
 		var err error
@@ -60,19 +63,33 @@ func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, u
 	}
 	records := make(map[string]campaign.Record)
 	for _, canonical := range policy.RecordsNeeded(user.state()) {
-		status, err := s.addressRecord(ctx, canonical, r.Channel, r.Message)
+		record, err := s.channelRecord(ctx, r, canonical, announcement)
 		if err != nil {
 			return nil, err
 		}
-		listed, err := s.isExcluded(ctx, r.Policy, status)
-		if err != nil {
-			return nil, err
-		}
-		records[canonical] = campaign.Record{
-			Record: status.Record, Listed: listed, Slots: status.Slots[r.Channel], HasSlot: status.HasSlot,
-		}
+		records[canonical] = record
 	}
 	return policy.Admit(user.state(), records), nil
+}
+
+// channelRecord reads what is known of an address, for one message.
+func (s *services) channelRecord(ctx context.Context, r *destination.RecipientRequest, canonical, announcement string) (campaign.Record, error) {
+	status, err := s.addressRecord(ctx, canonical, r.Channel, r.Message)
+	if err != nil {
+		return campaign.Record{}, err
+	}
+	record := campaign.Record{
+		Record: status.Record, Slots: status.Slots[r.Channel], HasSlot: status.HasSlot, Announced: status.Slots[announcement] > 0,
+	}
+	if record.Announced {
+		own, err := s.addressRecord(ctx, canonical, announcement, r.Message)
+		if err != nil {
+			return campaign.Record{}, err
+		}
+		record.HasAnnouncement = own.HasSlot
+	}
+	record.Listed, err = s.isExcluded(ctx, r.Policy, status)
+	return record, err
 }
 
 // defaultRegion returns the region in which `usher suppress` reads a national number.
@@ -120,53 +137,4 @@ func (s *services) isExcluded(ctx context.Context, p *campaign.Policy, record *a
 // reserveUser asks for a slot of a user within a limit. An expired slot releases that of its message.
 func (s *services) reserveUser(ctx context.Context, user *contact, slot rules.Slot, limit int) error {
 	return s.appendTransfer(ctx, user.key, partition.EncodeReservation(user.key, user.Applied, slot, limit))
-}
-
-// reservation is one attempt's claim on the slots of a recipient and of their addresses.
-type reservation struct {
-	*services
-	request  *destination.RecipientRequest
-	user     *contact
-	admitted *campaign.Admission
-}
-
-func (v *reservation) slot() *destination.Slot {
-	return &destination.Slot{Held: v.user.HasSlot && v.admitted.HasAllSlots(), Take: v.take, Release: v.release}
-}
-
-// take asks for an address's slot only once the user's is granted. If two messages to one person could each get one of
-// the two, both would be skipped.
-func (v *reservation) take(ctx context.Context) (bool, error) {
-	r := v.request
-	slot := rules.Slot{Channel: r.Channel, Message: r.Message, Until: r.SlotUntil(v.node.conn.Now())}
-	if err := v.reserveUser(ctx, v.user, slot, r.Policy.Limit); err != nil {
-		return false, fmt.Errorf("reserve a slot of the channel's limit: %w", err)
-	}
-	user, err := v.reread(ctx, r, v.user)
-	if err != nil || !user.HasSlot || user.skip(r) != "" {
-		return false, err
-	}
-	for canonical := range v.admitted.HasSlot {
-		if err := v.reserveAddress(ctx, canonical, slot, r.Policy.Limit); err != nil {
-			return false, fmt.Errorf("reserve a slot of the address: %w", err)
-		}
-	}
-	after, err := v.admit(ctx, r, user)
-	return err == nil && after.HasAllSlots() && reflect.DeepEqual(after.Value, v.admitted.Value), err
-}
-
-// release frees the slots that no earlier attempt held. The address's go first, so that the user's next message does
-// not find them taken.
-func (v *reservation) release(ctx context.Context) (err error) {
-	r := v.request
-	expired := rules.Slot{Channel: r.Channel, Message: r.Message}
-	for canonical, held := range v.admitted.HasSlot {
-		if !held {
-			err = errors.Join(err, v.reserveAddress(ctx, canonical, expired, r.Policy.Limit))
-		}
-	}
-	if !v.user.HasSlot {
-		err = errors.Join(err, v.reserveUser(ctx, v.user, expired, r.Policy.Limit))
-	}
-	return err
 }

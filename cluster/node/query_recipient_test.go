@@ -19,7 +19,7 @@ const recipientRules = `
 `
 
 // admitUser sets a user's address and other traits, and returns the recipient of a message on a channel.
-func admitUser(t *testing.T, n *Node, user, email, traits, message string) (to *destination.Recipient) {
+func admitUser(t *testing.T, n *Node, user, email, traits, message string) *destination.Recipient {
 	t.Helper()
 	const update = `{"userId": %q, "timestamp": "2020-01-01T00:00:00Z", "traits": {"email": %q, %s}}`
 	body := fmt.Appendf(nil, update, user, email, traits)
@@ -31,7 +31,12 @@ func admitUser(t *testing.T, n *Node, user, email, traits, message string) (to *
 			Address: campaign.AddressSource{Trait: "email"}, Consent: "news", Exclude: "dnc", Limit: 1, Within: time.Hour,
 		},
 	}
-	testutil.Eventually(t, func() error {
+	return awaitRecipient(t, n, r)
+}
+
+func awaitRecipient(t *testing.T, n *Node, r destination.RecipientRequest) (to *destination.Recipient) {
+	t.Helper()
+	testutil.Eventually(t, func() (err error) {
 		to, err = n.services.recipient(t.Context(), r)
 		if err == nil && to.Behind {
 			return errBehind

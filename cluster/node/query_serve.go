@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -21,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/report/why"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // requestsMax bounds a node's concurrent requests from clients, and separately those from other nodes.
@@ -46,6 +48,7 @@ type services struct {
 	previewer   previewer
 	doctorCache doctorCache
 	replays     why.Replays
+	compiled    atomic.Pointer[rules.RuleSet] // by rulesSince, for a revision that no partition of this node has
 	erasures    erasureJobs
 	erased      erasedEvents
 	transfers   transferCheck

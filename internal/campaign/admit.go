@@ -22,13 +22,14 @@ type Reason string
 
 // The reasons, in the order of their checks.
 const (
-	SkipNoAddress    Reason = "no_address"
-	SkipBadAddress   Reason = "bad_address"
-	SkipUnregistered Reason = "unregistered"
-	SkipSuppressed   Reason = "suppressed"
-	SkipNoConsent    Reason = "no_consent"
-	SkipExcluded     Reason = "excluded"
-	SkipLimitReached Reason = "limit_reached"
+	SkipNoAddress        Reason = "no_address"
+	SkipBadAddress       Reason = "bad_address"
+	SkipUnregistered     Reason = "unregistered"
+	SkipSuppressed       Reason = "suppressed"
+	SkipNoConsent        Reason = "no_consent"
+	SkipExcluded         Reason = "excluded"
+	SkipDuplicateAddress Reason = "duplicate_address"
+	SkipLimitReached     Reason = "limit_reached"
 )
 
 // Record is what is known of an address, for one message on one channel.
@@ -37,6 +38,8 @@ type Record struct {
 	Listed  bool // it is on a list that the channel excludes
 	Slots   int  // the messages that count towards the channel's limit
 	HasSlot bool // one of them is this message
+	// Announced says that a message has the slot of this announcement, and HasAnnouncement that it is this message.
+	Announced, HasAnnouncement bool
 }
 
 // Admission is a channel's decision on a recipient.
@@ -45,6 +48,8 @@ type Admission struct {
 	OptedOut bool            // the recipient or one of their addresses has opted out
 	Value    any             // what the channel sends as the address
 	HasSlot  map[string]bool // by canonical address in Value: whether the message has one of its slots
+	// HasAnnouncement lists those of the addresses at which the message has its announcement's slot.
+	HasAnnouncement []string
 }
 
 // HasAllSlots reports whether the message has a slot of each admitted address.
@@ -153,6 +158,9 @@ func (p *Policy) Admit(user *session.Contact, records map[string]Record) *Admiss
 		if c.canonical != "" {
 			a.HasSlot[c.canonical] = record.HasSlot
 		}
+		if record.HasAnnouncement {
+			a.HasAnnouncement = append(a.HasAnnouncement, c.canonical)
+		}
 	}
 	switch {
 	case len(passed) == 0:
@@ -174,6 +182,8 @@ func (p *Policy) refusal(user *session.Contact, record Record) Reason {
 		return SkipNoConsent
 	case user.Excluded || record.Listed:
 		return SkipExcluded
+	case record.Announced && !record.HasAnnouncement:
+		return SkipDuplicateAddress
 	case p.isFull(user.Slots, user.HasSlot) || p.isFull(record.Slots, record.HasSlot):
 		return SkipLimitReached
 	}

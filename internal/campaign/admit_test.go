@@ -45,6 +45,7 @@ func TestTheFirstFailedCheckIsTheReason(t *testing.T) {
 		{"address opted out", "no_consent", func(f *facts) { f.record.OptOuts = map[string]int64{"news": 10} }},
 		{"excluded user", "excluded", func(f *facts) { f.user.Excluded = true }},
 		{"listed address", "excluded", func(f *facts) { f.record.Listed = true }},
+		{"announced to another id", "duplicate_address", func(f *facts) { f.record.Announced = true }},
 		{"limit of the user", "limit_reached", func(f *facts) { f.user.Slots = 2 }},
 		{"limit of the address", "limit_reached", func(f *facts) { f.record.Slots = 2 }},
 	}
@@ -115,5 +116,16 @@ func TestEachAddressOfAListIsJudgedAlone(t *testing.T) {
 	p.Kind = EmailAddress
 	if got := p.Admit(user, nil).Skip; got != SkipBadAddress {
 		t.Errorf("for a vendor that takes one address: got %q, want %q", got, SkipBadAddress)
+	}
+}
+
+func TestAnnouncementGoesToTheAddressesThatNoOtherIDHasTaken(t *testing.T) {
+	t.Parallel()
+	p := Policy{Consent: NoConsent}
+	user := &session.Contact{Address: []any{ann, bea, "token"}}
+	records := map[string]Record{ann: {Announced: true}, bea: {Announced: true, HasAnnouncement: true}}
+	want := &Admission{Value: []any{bea, "token"}, HasSlot: map[string]bool{bea: false}, HasAnnouncement: []string{bea}}
+	if got := p.Admit(user, records); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -148,7 +148,7 @@ func TestOnlyAMissingAddressOrGrantKeepsAnEntryOpen(t *testing.T) {
 			"no-address": {Skip: SkipNoAddress}, "bad-address": {Skip: SkipBadAddress}, "no-grant": {Skip: SkipNoConsent},
 			"opted-out": {Skip: SkipNoConsent, OptedOut: true}, "opted-out-without-address": {Skip: SkipNoAddress, OptedOut: true},
 			"excluded": {Skip: SkipExcluded}, "over-the-limit": {Skip: SkipLimitReached}, "not-required": {Skip: SkipNotRequiredMember},
-			"leaves": {Skip: SkipNoAddress}, "opts-out-later": {Skip: SkipNoAddress},
+			"leaves": {Skip: SkipNoAddress}, "opts-out-later": {Skip: SkipNoAddress}, "duplicate": {Skip: SkipDuplicateAddress},
 		}
 		for key, to := range first {
 			r.describe(key, to)

@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// Slot is a message's place within the limit of its recipient and of their address. Each attempt takes it, after every other check. An attempt
-// that surely delivered nothing releases it, unless it was Held before: an earlier attempt, also of another node,
-// may then have delivered the message.
+// Slot is a message's place within the limit of its recipient and of their address, and an announcement's claim on that
+// address. Each attempt takes it, after every other check. An attempt that surely delivered nothing releases it,
+// unless it was Held before: an earlier attempt, also of another node, may then have delivered the message.
 type Slot struct {
 	Held bool
 	// Take reports whether the message has the slot, and its recipient still passes the other checks.

@@ -40,6 +40,9 @@ type RecipientRequest struct {
 	Message string         `json:"-"`
 	Entered time.Time      `json:"-"`
 	Policy  *preset.Policy `json:"-"`
+	// The destination's Generation and its Audience name the slots of an announcement.
+	Generation string            `json:"-"`
+	Audience   usher.AudienceKey `json:"-"`
 }
 
 // Recipient is the response on [SubjectRecipient]. If Behind or Skip is set, the recipient is not described.
@@ -59,7 +62,7 @@ type Recipient struct {
 	Attributes usher.Values `json:"attributes,omitempty"`
 	// Zone is the value of the trait that the channel's hours read. It is also set with [SkipLimitReached].
 	Zone string `json:"-"`
-	// Slot is set on a channel with a limit.
+	// Slot is set on a channel with a limit, and for an announcement.
 	Slot *Slot `json:"-"`
 	// Unregister is set on a channel. It records that the vendor no longer knows one of the recipient's tokens.
 	Unregister func(ctx context.Context, token string) error `json:"-"`
@@ -97,6 +100,9 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record, revi
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
 		request.Message, request.Entered = f.messageID(d), d.At
 		request.Revision = revision
+		if f.outcomes != nil {
+			request.Generation, request.Audience = generationOf(f.outcomes.name), entry.Audience
+		}
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:

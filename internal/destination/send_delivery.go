@@ -157,6 +157,8 @@ const (
 	SkipExcluded     = Skip(campaign.SkipExcluded)     // the recipient is in the channel's exclusion
 	SkipLimitReached = Skip(campaign.SkipLimitReached) // the recipient has had as many messages as the channel allows
 
+	SkipDuplicateAddress = Skip(campaign.SkipDuplicateAddress) // the announcement goes to that address under another ID
+
 	// QuietHours defers a message until its channel's hours. It is reported as pending, and not counted as a skip.
 	QuietHours Skip = "quiet_hours"
 
@@ -171,7 +173,7 @@ func Skips() []Skip {
 	return []Skip{
 		SkipAnonymous, SkipLeft, SkipErased, SkipExpired, SkipRuleChanged, SkipReconciled, SkipImported, SkipMerged, SkipSuperseded,
 		SkipNoAddress, SkipUnregistered, SkipDiscarded, SkipNotRequiredMember, SkipNoConsent, SkipExcluded, SkipLimitReached,
-		SkipBadAddress, SkipSuppressed,
+		SkipBadAddress, SkipSuppressed, SkipDuplicateAddress,
 	}
 }
 

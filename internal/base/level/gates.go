@@ -51,6 +51,9 @@ func (l Level) HasDatedRollouts() bool { return l >= 24 }
 // HasModels reports whether an installation may have models, the shared tables that rules read.
 func (l Level) HasModels() bool { return l >= 24 }
 
+// AnnouncesOncePerAddress reports whether an announcement's campaign skips the further ids of an address.
+func (l Level) AnnouncesOncePerAddress() bool { return l >= 24 }
+
 // AwaitsCorrections reports whether finalizing an installation at this level can make stored users enter or exit.
 func (l Level) AwaitsCorrections() bool {
 	return !l.HasCurrentZones() || !l.ReadsConstantAttributes()
@@ -79,5 +82,7 @@ func (l Level) Pending() []string {
 	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
 	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
 	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
+	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
+		"For personal content, such as a family's coupons, use an audience that follows the announced one.")
 	return changes
 }

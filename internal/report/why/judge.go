@@ -23,6 +23,8 @@ type facts struct {
 	original *facts                 // about the audience that the rule follows, or nil
 	// explainAt replays the log up to an instant, which may be in the future. It returns nil if that fails.
 	explainAt func(at int64) *membership.Explanation
+	// refusal asks the channel whether it would skip a message now.
+	refusal func() destination.Refusal
 }
 
 // verdict is an answer without its final period.
@@ -32,6 +34,8 @@ type verdict struct {
 	detail string
 	// due is set in place of a code for a wait that ends without an entry. [facts.atDue] then continues the text.
 	due int64
+	// sendsAt is the instant at which the text says that a message is due, or 0.
+	sendsAt int64
 	// metAt is an instant at which the rule is probably met although no entry follows, or 0.
 	metAt int64
 	// oneOfSeveral is set if the text is about a condition for which the rule accepts another.
@@ -57,7 +61,7 @@ func (f *facts) judge() verdict {
 	case f.now.SignedInAs != "" && began == 0 && next == nil && !f.now.Member && (last == nil || last.Outcome != destination.OutcomeDelivered):
 		return verdict{code: SignedIn, text: say("Signed in as {}, and the campaign continues under that ID", f.now.SignedInAs)}
 	case unsettled && f.now.Member, last != nil && !movedOn:
-		v := f.outcome(last)
+		v := f.unlessRefused(f.outcome(last))
 		expectsMore := began > last.At.UnixMilli() || campaigns.UnsentChanges(f.rule, f.all) != ""
 		if v.code == Sent && f.now.Member && expectsMore {
 			v.text = say("{}; still a member since then, so later events and changes send nothing", v.text)
@@ -65,6 +69,7 @@ func (f *facts) judge() verdict {
 		return v
 	}
 	v := f.missedHours(f.withoutEntry(next), began)
+	v = f.unlessRefused(v)
 	if i := slices.IndexFunc(f.entries, func(d destination.Delivery) bool { return d.Outcome == destination.OutcomeDelivered }); i >= 0 {
 		v.text = say("{}; an earlier message was sent at {}", v.text, f.entries[i].SettledAt)
 	}
@@ -164,7 +169,16 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began before the launch or a change of the rule, so it brings no message", due)}
 	case next.Imported:
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began with an imported or old event, so it brings no message", due)}
-	case f.State == destination.StatePaused:
+	}
+	v := f.expected(next.At)
+	v.sendsAt = next.At
+	return v
+}
+
+// expected describes the wait for a message that is due at an instant.
+func (f *facts) expected(at int64) verdict {
+	due := instant(at)
+	if f.State == destination.StatePaused {
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}, but sending is paused", due)}
 	}
 	for of := f; of != nil; of = of.original {
@@ -172,7 +186,7 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 			return verdict{code: Capped, text: say("{}, so the next message is due at {}", limitText(gate), due), detail: gate.Text}
 		}
 	}
-	if v, ok := f.postponed(next.At); ok {
+	if v, ok := f.postponed(at); ok {
 		return v
 	}
 	if f.Channel == "" {
@@ -244,7 +258,7 @@ func (f *facts) replayedAt(due int64, start Sentence) verdict {
 		case isLate:
 			return late
 		case x.Member && !passed: // the list of transitions ahead was full
-			return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", instant(due))}
+			return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", instant(due)), sendsAt: due}
 		case x.Member:
 			return verdict{code: Unknown, text: say("{}, but whether a message was sent is not recorded", start)}
 		case !passed && slices.ContainsFunc(x.Gates, func(g membership.Gate) bool { return g.Rule == "holdout" }):

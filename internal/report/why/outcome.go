@@ -91,13 +91,15 @@ func (f *facts) skipped(d *destination.Delivery) verdict {
 	}
 	v.text = say("Not sent at {}: {}", d.SettledAt, cause)
 	if d.Deferred {
-		v.text = say("{}; the channel's quiet hours had put it off", v.text)
+		v.text = say("{}; it had waited for the channel's sending hours", v.text)
 	}
 	if !d.OpenUntil.IsZero() {
 		v.text = say("{}; it is tried again until {}", v.text, d.OpenUntil)
 	}
 	return v
 }
+
+const duplicateCause = "an announcement goes to each address once, and another ID with this address came first"
 
 // skipCause continues "Not sent at TIME:". It speaks of that time, because addresses and consents change.
 func skipCause(skip destination.Skip) Sentence {
@@ -118,6 +120,7 @@ func skipCause(skip destination.Skip) Sentence {
 		destination.SkipLimitReached:      "the person had already had as many messages as the channel allows",
 		destination.SkipBadAddress:        "the vendor could not use the address",
 		destination.SkipSuppressed:        "the address was blocked, as after a bounce or a complaint",
+		destination.SkipDuplicateAddress:  duplicateCause,
 	}[skip]
 	if !known {
 		return say("it was skipped as {}", skip)

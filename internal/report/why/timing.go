@@ -52,15 +52,15 @@ func (f *facts) deferred(d *destination.Delivery) verdict {
 	dates := schedule.Of(f.rule, f.all, d.DueAt.UnixMilli())
 	switch {
 	case !f.now.Member: // the person has signed in, and left under the new id
-		v.code, v.text = Cancelled, say("Entered at {}, but stopped meeting the rule during the channel's quiet hours", d.At)
+		v.code, v.text = Cancelled, say("Entered at {}, but stopped meeting the rule before the channel's sending hours began", d.At)
 	case dates.Is(schedule.Ended): // still pending, because a later end would save it
-		v.text = say("Entered at {}, but the campaign ends at {}, before the channel's quiet hours do", d.At, instant(dates.End))
+		v.text = say("Entered at {}, but the campaign ends at {}, before the channel's sending hours begin", d.At, instant(dates.End))
 	case d.DueAt.UnixMilli() <= f.now.At:
-		v.text = say("Due since the quiet hours ended at {}, {}", due, delay(f.State))
+		v.text = say("Due since the sending hours began at {}, {}", due, delay(f.State))
 	case f.State == destination.StatePaused:
-		v.text = say("Entered at {}; the channel's quiet hours end at {}, but sending is paused", d.At, due)
+		v.text = say("Entered at {}; the channel's sending hours begin at {}, but sending is paused", d.At, due)
 	default:
-		v.text = say("Entered at {}; the message waits until the channel's quiet hours end at {}", d.At, due)
+		v.text = say("Entered at {}; the message waits until the channel's sending hours begin at {}", d.At, due)
 	}
 	return v
 }

@@ -64,10 +64,10 @@ func TestDeferredMessageNamesItsMorning(t *testing.T) {
 		state     destination.State
 		now, want string
 	}{
-		{destination.StateRunning, "13:30", "pending: Entered at 13:15; the message waits until the channel's quiet hours end at " + morning + "."},
-		{destination.StatePaused, "13:30", "pending: Entered at 13:15; the channel's quiet hours end at " + morning + ", but sending is paused."},
-		{destination.StateOutage, "14:05", "pending: Due since the quiet hours ended at " + morning + ", but the vendor is failing."},
-		{destination.StateRunning, "14:30", "cancelled: Entered at 13:15, but stopped meeting the rule during the channel's quiet hours."},
+		{destination.StateRunning, "13:30", "pending: Entered at 13:15; the message waits until the channel's sending hours begin at " + morning + "."},
+		{destination.StatePaused, "13:30", "pending: Entered at 13:15; the channel's sending hours begin at " + morning + ", but sending is paused."},
+		{destination.StateOutage, "14:05", "pending: Due since the sending hours began at " + morning + ", but the vendor is failing."},
+		{destination.StateRunning, "14:30", "cancelled: Entered at 13:15, but stopped meeting the rule before the channel's sending hours began."},
 	} {
 		f := play(t, reminder, "13:00 Checkout", clock(c.now).UnixMilli())
 		f.State, f.entries[0].Outcome = c.state, destination.OutcomePending
@@ -81,8 +81,8 @@ func TestDeferredMessageNamesItsMorning(t *testing.T) {
 func TestDeferredMessageIsNotPromisedAfterTheSchedulesEnd(t *testing.T) {
 	t.Parallel()
 	for end, want := range map[string]string{
-		"14:00": "pending: Entered at 13:15, but the campaign ends at 14:00, before the channel's quiet hours do.",
-		"14:01": "pending: Entered at 13:15; the message waits until the channel's quiet hours end at 14:00 (09:00 in America/New_York).",
+		"14:00": "pending: Entered at 13:15, but the campaign ends at 14:00, before the channel's sending hours begin.",
+		"14:01": "pending: Entered at 13:15; the message waits until the channel's sending hours begin at 14:00 (09:00 in America/New_York).",
 	} {
 		f := play(t, reminder+", schedule: {end: 2026-03-02T"+end+"}", "13:00 Checkout", clock("13:30").UnixMilli())
 		f.entries[0].Outcome = destination.OutcomePending

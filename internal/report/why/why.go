@@ -169,6 +169,8 @@ type gatherer struct {
 	*Reader
 	level  level.Level
 	people map[membership.UserKey]*person
+
+	refusalFailed bool
 }
 
 // answers returns a campaign's answer for a key, or those for the entities that the key owns.
@@ -241,6 +243,7 @@ func (g *gatherer) judge(ctx context.Context, c *campaign, p *person) (verdict, 
 	f.explainAt = func(at int64) *membership.Explanation {
 		return g.replay(ctx, p.Inspection, now, at)
 	}
+	f.refusal = func() destination.Refusal { return g.refusal(ctx, c, p) }
 	if err := g.addOriginal(ctx, f); err != nil {
 		return verdict{}, err
 	}

@@ -82,6 +82,7 @@ func playAudience(t *testing.T, key membership.AudienceKey, rule, story string, 
 	set = set.WithRows(model.Tables{"product": new(model.Table).With(products)})
 	f := &facts{campaign: &campaign{Status: destination.Status{Channel: "email"}}, person: &person{Inspection: new(actors.Inspection)}, rule: all[key], all: all}
 	f.level = set.Level()
+	f.refusal = func() destination.Refusal { return destination.Refusal{} }
 	heldOut := key
 	if all[key].Holdout == nil {
 		heldOut = "a"

@@ -31,7 +31,7 @@ const saleRules = `
   headers: {Authorization: '${KEY}'}
   address: {trait: email}
   consent: none
-  limit: {count: 4, within: 1d}
+  limit: {count: 7, within: 1d}
   send_during: %[5]s
 - audience: sale
   when: {event: Viewed, within: 30d}
@@ -69,7 +69,8 @@ const saleRules = `
 // secret, so the test knows which node sends.
 type sale struct {
 	*site
-	binary, url    string
+	binary         string
+	server         *program.Node
 	clock          *program.Clock
 	midnight       time.Time // before the sale's start, in UTC
 	vendor, mirror *receiver
@@ -85,16 +86,20 @@ func startSale(t *testing.T) *sale {
 	s.midnight = time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 1)
 	s.vendor, s.mirror = receive(t, always(http.StatusServiceUnavailable)), receive(t, always(http.StatusOK))
 	s.setClock(15, 30)
-	s.url = s.startNode(program.NodeConfig{Data: t.TempDir()}).NATS
-
-	conn, err := bus.Connect(t.Context(), bus.Config{URL: s.url, User: "operator", Password: "operator"})
-	testutil.Must(t, err)
-	t.Cleanup(conn.Close)
-	s.client, err = usher.FromConn(conn.NATS())
-	testutil.Must(t, err)
-	t.Cleanup(s.client.Close)
-	s.control, s.service = control.New(conn, control.Config{}), destination.NewService(conn, destination.ServiceConfig{})
+	s.serve(program.NodeConfig{Data: t.TempDir()})
 	return s
+}
+
+// serve starts the node that runs NATS, and connects to it.
+func (s *sale) serve(c program.NodeConfig) {
+	s.server = s.startNode(c)
+	conn, err := bus.Connect(s.Context(), bus.Config{URL: s.server.NATS, User: "operator", Password: "operator"})
+	testutil.Must(s, err)
+	s.Cleanup(conn.Close)
+	s.client, err = usher.FromConn(conn.NATS())
+	testutil.Must(s, err)
+	s.Cleanup(s.client.Close)
+	s.control, s.service = control.New(conn, control.Config{}), destination.NewService(conn, destination.ServiceConfig{})
 }
 
 func (s *sale) at(hour, minute int) time.Time {
@@ -112,9 +117,10 @@ func (s *sale) startNode(c program.NodeConfig) *program.Node {
 	return program.StartNode(s, c)
 }
 
+func (s *sale) secretFlag() string { return "--destination-secret=KEY=" + s.vendor.URL }
+
 func (s *sale) startSender(name string) *program.Node {
-	secret := "--destination-secret=KEY=" + s.vendor.URL
-	return s.startNode(program.NodeConfig{NATS: s.url, Flags: []string{"--name", name, secret}})
+	return s.startNode(program.NodeConfig{NATS: s.server.NATS, Flags: []string{"--name", name, s.secretFlag()}})
 }
 
 func (s *sale) launch() {
@@ -122,16 +128,42 @@ func (s *sale) launch() {
 	start, end := s.at(16, 30).Format(time.RFC3339), s.at(24+6, 0).Format(time.RFC3339)
 	file := filepath.Join(s.TempDir(), "sale.yaml")
 	testutil.Must(s, os.WriteFile(file, fmt.Appendf(nil, saleRules, s.vendor.URL, s.mirror.URL, start, end, hours), 0o600))
-	cmd := exec.Command(s.binary, "apply", file, "--nats", s.url)
+	s.command("apply", file, "--nats", s.server.NATS)
+}
+
+func (s *sale) command(args ...string) {
+	s.Helper()
+	cmd := exec.Command(s.binary, args...)
 	cmd.Env = []string{s.clock.Variable()}
 	if p := program.Start(s, cmd); p.End(s) != 0 {
-		s.Fatalf("apply: %s%s", p.Out, p.Err)
+		s.Fatalf("%q: %s%s", args, p.Out, p.Err)
 	}
 }
 
+// loseAndRestore makes a backup, kills both nodes, and resumes every destination on one restored node.
+func (s *sale) loseAndRestore(sender *program.Node) {
+	file, data := filepath.Join(s.TempDir(), "night.zip"), s.TempDir()
+	s.command("backup", file, "--nats", s.server.NATS)
+	s.client.Close()
+	s.control.Conn().Close()
+	sender.Kill(s)
+	s.server.Kill(s)
+
+	s.command("restore", file, "--data", data)
+	s.serve(program.NodeConfig{Data: data, Flags: []string{s.secretFlag()}})
+	all, err := s.service.Statuses(s.Context())
+	testutil.Must(s, err)
+	for i := range all {
+		s.command("destinations", "resume", all[i].Name, "--nats", s.server.NATS)
+	}
+}
+
+// inboxOf returns an id's address. "luz" and "luz.guest" have the same.
+func inboxOf(id string) string { return strings.TrimSuffix(id, ".guest") + "@example.com" }
+
 // shop gives somebody an address, a zone from their browser, a viewed product and a cart.
 func (s *sale) shop(field, id, zone string) {
-	s.send(id, `{"type":"identify",%q:%q,"traits":{"email":"%[2]s@"}}`, field, id)
+	s.send(id, `{"type":"identify",%q:%q,"traits":{"email":%q}}`, field, id, inboxOf(id))
 	s.send(id, `{"type":"identify",%q:%q,"origin":"public","traits":{"timezone":%s}}`, field, id, zone)
 	s.send(id, `{"event":"Viewed",%q:%q,"properties":{"sku":"boots"}}`, field, id)
 	s.send(id, `{"event":"Added",%q:%q}`, field, id)
@@ -160,7 +192,17 @@ func (s *sale) awaitMail(user string, campaigns ...string) {
 	s.Helper()
 	s.awaitWhy(usher.UserKey(user), "Sent at", campaigns...)
 	for _, name := range campaigns {
-		s.mail = append(s.mail, name+" "+user+"@")
+		s.mail = append(s.mail, name+" "+inboxOf(user))
+	}
+}
+
+// awaitMirrored waits until the mirror has an entry and an exit of each key.
+func (s *sale) awaitMirrored(keys ...string) {
+	s.Helper()
+	for _, key := range keys {
+		s.until("the mirror has both transitions of "+key, func() bool {
+			return slices.Contains(s.mirror.got(), key+" entered") && slices.Contains(s.mirror.got(), key+" exited")
+		})
 	}
 }
 
@@ -175,6 +217,7 @@ func TestSaleGoesThroughANight(t *testing.T) {
 		s.shop("userId", user, zone)
 	}
 	s.shop("anonymousId", "phone", `"Asia/Tokyo"`)
+	s.send("kei", `{"type":"identify","userId":"kei","traits":{"timezone":null}}`) // an empty cell of a sync
 	s.awaitWhy("luz", "Waiting for the campaign's start", "announcement", "price-drop")
 
 	// The sale starts at night in Tokyo, and during the vendor's outage.
@@ -194,14 +237,14 @@ func TestSaleGoesThroughANight(t *testing.T) {
 
 	s.setClock(21, 0)
 	s.send("buyer", `{"event":"Ordered","userId":"buyer"}`)
-	s.subscribe("gus")
+	s.send("gus", `{"type":"identify","userId":"gus","traits":{"email":%q}}`, inboxOf("gus"))
 	s.signIn("phone", "gus")
-	s.awaitWhy("buyer", "no longer met; the channel's quiet hours", "price-drop", "reminder")
+	s.awaitWhy("buyer", "no longer met; it had waited for the channel's sending hours", "price-drop", "reminder")
 	s.awaitWhy("gus", "(09:00 in Asia/Tokyo)", all...)
 	if got := s.funnel("price-drop"); got.Delivered != 2 || got.Pending != 3 || got.QuietHours != 3 || got.Skipped[destination.SkipLeft] != 1 {
 		t.Errorf("the funnel at night: got %+v, want 2 delivered, 3 in quiet hours and 1 who has left", got)
 	}
-	s.startSender("second")
+	second := s.startSender("second")
 	sender.Kill(t)
 	s.wantMail(s.vendor, s.mail...)
 
@@ -210,17 +253,24 @@ func TestSaleGoesThroughANight(t *testing.T) {
 	s.awaitMail("gus", all...)
 	s.wantMail(s.vendor, s.mail...)
 
+	// Luz has had both announcements, and now shops as a guest in Dubai. A restore forgets neither them nor who waits.
+	s.shop("anonymousId", "luz.guest", `"Asia/Dubai"`)
+	s.awaitWhy("luz.guest", "UTC: an announcement goes to each address once", "price-drop")
+	s.awaitWhy("luz.guest", "as things stand: an announcement goes to each address once", "announcement")
+	s.loseAndRestore(second)
+
 	s.setClock(24+5, 1)
 	s.awaitMail("dana", all...)
 	s.awaitMail("buyer", "announcement")
+	s.awaitMail("luz.guest", "reminder", "sale", "banner") // these are no announcements
+	s.awaitWhy("luz.guest", "Not sent", "announcement")
+	if got := s.funnel("announcement"); got.Skipped[destination.SkipDuplicateAddress] != 1 {
+		t.Errorf("the announcement's funnel: got %+v, want 1 duplicate address", got)
+	}
 
 	// The sale's own start and end fire no trigger, also through a reference, but reach its mirror.
 	s.setClock(24+6, 1)
 	s.awaitWhy("buyer", "Qualified before", "sale", "banner", "after-sale")
-	for _, key := range []string{"kei", "dana", "buyer", "luz", "untidy", "phone", "gus"} {
-		s.until("the mirror has both transitions of "+key, func() bool {
-			return slices.Contains(s.mirror.got(), key+" entered") && slices.Contains(s.mirror.got(), key+" exited")
-		})
-	}
+	s.awaitMirrored("kei", "dana", "buyer", "luz", "untidy", "phone", "gus")
 	s.wantMail(s.vendor, s.mail...)
 }

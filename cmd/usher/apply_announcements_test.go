@@ -108,6 +108,7 @@ func TestHoursAreExplainedAndTheirZonesChecked(t *testing.T) {
 		wantParts(t, command("validate", file, "--from", "1h", "--strict"), "exit 0", unreadable)
 		wantParts(t, command("apply", file), "exit 0", c.meaning, unreadable)
 		table := write(t, "zones.csv", "id,"+strings.ToUpper(c.trait)+"\nann,Europe/Paris\n")
-		wantParts(t, command("sync", table, "--key", "id", "--dry-run"), fmt.Sprintf("does not set the trait %q", c.trait))
+		synced := command("sync", table, "--key", "id", "--state", t.TempDir(), "--dry-run")
+		wantParts(t, synced, fmt.Sprintf("does not set the trait %q", c.trait))
 	}
 }

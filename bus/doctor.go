@@ -156,6 +156,8 @@ type examination struct {
 	account    jetstream.Tier            // the limits that apply to the installation
 	tiers      map[string]jetstream.Tier // empty if the account has one set of limits
 	disks      []logStore                // of embedded servers
+
+	indexBudget int64 // the least --index-memory of the nodes; positive if they keep indexes
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {

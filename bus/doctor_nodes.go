@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/indexbudget"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -44,6 +45,7 @@ func (e *examination) nodes(ctx context.Context) *statusResponse {
 	e.spareNodes(len(status.Members), len(status.Partitions))
 	for _, m := range status.Members {
 		e.disk(m.Name, m.DiskUsed, m.DiskFree)
+		e.indexBudget = indexbudget.Lesser(e.indexBudget, m.IndexMemory)
 	}
 	if status.Alarms[alarmSecret] > 0 {
 		e.add(Failure, checkMembers, alarmSecret, "a node lacks the key of a stored secret; its log names the secret and the key",
@@ -137,12 +139,13 @@ func (e *examination) levelOn(ctx context.Context, conn *Conn) {
 
 // memberResponse is one node of a statusResponse.
 type memberResponse struct {
-	Name       string `json:"name"`
-	Answers    bool   `json:"answers"`
-	Leased     bool   `json:"leased"`
-	Evaluation int    `json:"evaluation"`
-	DiskUsed   uint64 `json:"diskUsedBytes"`
-	DiskFree   uint64 `json:"diskFreeBytes"`
+	Name        string `json:"name"`
+	Answers     bool   `json:"answers"`
+	Leased      bool   `json:"leased"`
+	Evaluation  int    `json:"evaluation"`
+	DiskUsed    uint64 `json:"diskUsedBytes"`
+	DiskFree    uint64 `json:"diskFreeBytes"`
+	IndexMemory int64  `json:"indexMemoryBytes"`
 }
 
 // statusResponse holds the fields of the response on usher.status that the checks use.

@@ -191,8 +191,8 @@ func (e *examination) presentSubjects(streams []*jetstream.StreamInfo) (present 
 	return present
 }
 
-// tightestServer returns the need of the server that will run out first. Without a cluster, that is the connected one.
-func (e *examination) tightestServer(m *serverMemory, present, projected subjectCounts) serverNeed {
+// serverNeeds returns the need of each server. Without a cluster, that is the connected one.
+func (e *examination) serverNeeds(m *serverMemory, present, projected subjectCounts) []serverNeed {
 	placement := replicas.NewPlacement(m.streams)
 	shards := replicas.Shards(e.inst.Snapshots(), e.inst.Partitions)
 	transitions := replicas.Others([]string{subject.StreamTransitions})
@@ -213,7 +213,7 @@ func (e *examination) tightestServer(m *serverMemory, present, projected subject
 		}
 		needs = append(needs, serverNeed{server: server, present: memory(present), projected: memory(projected), limit: m.limits[server]})
 	}
-	return slices.MaxFunc(needs, moreUrgent)
+	return needs
 }
 
 func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
@@ -230,7 +230,8 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 			found += ", or more, because Usher has seen less than a day of traffic"
 		}
 	}
-	need := e.tightestServer(m, present, projected)
+	needs := e.serverNeeds(m, present, projected)
+	need := slices.MaxFunc(needs, moreUrgent)
 	found += fmt.Sprintf("; the server %s needs up to %s for its share, ", need.server, formatBytes(int64(max(need.present, need.projected))))
 	if need.limit > 0 {
 		found += "and its memory limit is " + formatBytes(need.limit)
@@ -245,6 +246,7 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 		found = strings.Join(append([]string{found}, causes...), ". ")
 	}
 	e.add(severity, checkMemory, "", found, strings.Join(append(remedies, m.remedy(&need)), "; or "))
+	e.indexFinding(m.streams, needs)
 }
 
 func (m *serverMemory) remedy(need *serverNeed) string {

@@ -39,6 +39,13 @@ type Config struct {
 	// local-copy in the embedded server's data directory, and off with an external server.
 	LocalCopy string
 
+	// IndexMemory is how many bytes of each server's memory may keep the indexes of transitions loaded. Negative means
+	// none. Default: a quarter of the Go runtime's memory limit if it has one and a server runs in this process, and
+	// otherwise none.
+	IndexMemory int64
+	// HostedServer names the server of NATS that runs in this process, if there is one.
+	HostedServer string
+
 	// Installation has the settings of a new installation. An existing one must match its non-zero fields.
 	Installation bus.Installation
 	// ChangeNoActivity makes Installation.NoActivity, even if empty, replace the list of an existing installation.

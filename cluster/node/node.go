@@ -216,6 +216,7 @@ func (n *Node) run(ctx context.Context) {
 				n.served.Store(true)
 				close(n.ready)
 				jobs.Go(func() { n.retain(ctx) })
+				jobs.Go(func() { n.keepIndexes(ctx) })
 				jobs.Go(func() { n.sampleSizes(ctx) })
 			} else if time.Since(logged) > recoveryLogEvery {
 				logged = time.Now()

@@ -27,6 +27,7 @@ type nodeReport struct {
 	DiskUsed uint64        `json:"diskUsedBytes,omitempty"`
 	DiskFree uint64        `json:"diskFreeBytes,omitempty"`
 	actors.Status
+	IndexMemory int64 `json:"indexMemoryBytes,omitempty"`
 }
 
 // ClusterStatus is the response on usher.status: the status of the whole cluster.
@@ -76,6 +77,8 @@ type MemberStatus struct {
 	HandOver   *actors.HandOver `json:"lastHandOver,omitempty"`
 	DiskUsed   uint64           `json:"diskUsedBytes,omitempty"` // on the disk of its embedded server, if it has one
 	DiskFree   uint64           `json:"diskFreeBytes,omitempty"`
+	// IndexMemory is its [Config.IndexMemory], or the default of that.
+	IndexMemory int64 `json:"indexMemoryBytes,omitempty"`
 }
 
 // State summarizes the node's status in a word or two.
@@ -160,6 +163,7 @@ func (s *services) ownReport(context.Context, []byte) (any, error) {
 		Build: ThisBuild(), Uptime: int64(time.Since(n.started).Seconds()),
 		Rejoins: n.rejoins.Load(), Rates: n.rates.perSecond(), Status: n.Status(),
 		Waits: n.instruments.recentLatency.report(now), Late: n.instruments.recentLateness.report(now),
+		IndexMemory: n.config.indexBudget(memoryLimit()),
 	}
 	if m := n.term.Load(); m != nil {
 		own.ID, own.Leased = m.member.ID(), m.member.Leased()
@@ -295,6 +299,7 @@ func memberOf(p *cluster.Peer, report *nodeReport, records []cluster.Ownership) 
 	m.Version, m.Evaluation, m.Uptime = report.Version, report.Evaluation, report.Uptime
 	m.Partitions, m.Sessions, m.Rates, m.HandOver = len(report.Partitions), report.Total.Sessions, report.Rates, report.LastHandOver
 	m.DiskUsed, m.DiskFree = report.DiskUsed, report.DiskFree
+	m.IndexMemory = report.IndexMemory
 	return m
 }
 

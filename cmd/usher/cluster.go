@@ -134,7 +134,7 @@ func printClusterInit(term *terminal, cfg clusterdir.Config, result clusterdir.R
 }
 
 func newClusterStart(term *terminal) *cobra.Command {
-	flags := serveFlags{hostsServer: true}
+	var flags serveFlags
 	cmd := &cobra.Command{
 		Use:   "start FOLDER",
 		Short: "Run a host's NATS server and node",
@@ -172,6 +172,7 @@ systemd units run the same as two processes: "usher cluster server FOLDER" and
 			if err != nil {
 				return err
 			}
+			flags.hostedServer = nats.Name()
 			term.say("the node starts once NATS has a leader; the first time, that needs all hosts")
 			err = serve(ctx, term, flags)
 			return errors.Join(err, nats.Stop())

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"math"
 	"net"
@@ -45,6 +46,7 @@ type serveFlags struct {
 	lease          time.Duration
 	replicas       int
 	maxStorage     sizeValue
+	indexMemory    budgetValue
 	recreate       bool
 	wait           time.Duration
 	drain          time.Duration
@@ -65,9 +67,9 @@ type serveFlags struct {
 	installationName string
 	changeNoActivity bool
 
-	external    bool
-	hostsServer bool                   // the process also runs a server of the cluster, which would stop with the node
-	given       func(flag string) bool // a setting whose flag is not given is inherited from the installation
+	external     bool
+	hostedServer string                 // the name of the cluster's server in this process, which would stop with the node
+	given        func(flag string) bool // a setting whose flag is not given is inherited from the installation
 }
 
 func (s *serveFlags) add(cmd *cobra.Command) {
@@ -88,6 +90,8 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for the drain of a shutdown, after up to 30s for busy workers; the next owner finishes the rest")
 	f.IntVar(&s.replicas, "replicas", 0, "NATS replicas: 1, 3 or 5 (default: unchanged; for a new installation, 3 in a cluster and otherwise 1)")
 	f.Var(&s.maxStorage, "max-storage", "storage per replica, such as 10GB, to divide among the streams, for a NATS account that requires max_bytes (default: unchanged; for a new installation, no limit)")
+	f.Var(&s.indexMemory, "index-memory", "memory of each NATS server, such as 2GB, for the indexes that make returning members fast; "+
+		"0 keeps none (default: a quarter of the memory limit if the server runs in this process, and otherwise none)")
 	f.BoolVar(&s.recreate, "recreate", false, "recreate missing streams instead of refusing to start")
 	f.IntVar(&s.sessionsMax, "sessions-max", 500_000, "maximum users cached in memory; idle ones are compressed, the least recently used are evicted")
 	f.StringVar(&s.audiences, "audiences", "", "apply the definitions in `DIR` at start")
@@ -253,6 +257,8 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	cfg := node.Config{
 		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, LocalCopy: s.localCopy, Logger: log,
 		InstallationName: s.installationName,
+		IndexMemory:      int64(s.indexMemory.sizeValue),
+		HostedServer:     s.hostedServer,
 		ChangeNoActivity: s.changeNoActivity,
 		Installation:     bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
@@ -290,7 +296,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	external.Logger, external.ConnectPatience = log, s.wait
 	cfg.NATS = &external
 	cfg.UpgradeWait = max(s.wait, time.Nanosecond) // 0 would mean the default
-	if s.hostsServer {
+	if s.hostedServer != "" {
 		cfg.UpgradeWait = math.MaxInt64
 	}
 	return cfg, err
@@ -299,6 +305,22 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 // anonymous reports whether, judging by the flags, the NATS server accepts clients without credentials.
 func (s *serveFlags) anonymous() bool {
 	return s.token == "" && s.user == "" && s.creds == "" && s.tlsCA == "" && !strings.Contains(s.url, "@")
+}
+
+// budgetValue is a size that may be 0, which it holds as -1, to tell it from an omitted flag.
+type budgetValue struct{ sizeValue }
+
+func (v *budgetValue) String() string { return new(max(0, v.sizeValue)).String() }
+
+func (v *budgetValue) Set(text string) error {
+	if text == "0" {
+		v.sizeValue = -1
+		return nil
+	}
+	if err := v.sizeValue.Set(text); err != nil {
+		return fmt.Errorf("%w, or 0", err)
+	}
+	return nil
 }
 
 // destinationFlags name the secrets and private hosts that stored destinations may use on this node.

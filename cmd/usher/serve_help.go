@@ -23,7 +23,7 @@ func serveFlagGroups() []flagGroup {
 		{"Definitions", "prune keep-campaigns"},
 		{"Sessions and identity", "session-timeout no-activity change-no-activity link-calls"},
 		{"Expiry", "forget-*"},
-		{"Storage and memory", "sync max-storage local-copy sessions-max recreate"},
+		{"Storage and memory", "sync max-storage local-copy sessions-max index-memory recreate"},
 		{"Cluster", "name installation partitions replicas lease wait drain-timeout"},
 		{"NATS credentials and TLS", "token user password creds tls-* *-password open"},
 		{"Gateway", "gateway-*"},

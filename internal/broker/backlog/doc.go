@@ -5,5 +5,6 @@
 // January and Ben in June, one pull of a consumer can therefore stop the stream for a thousand files.
 //
 // A [Scout] prevents that for any consumer: it has those files indexed first, with one request for each. A [Reader]
-// uses one to load the current members, and then follows their changes.
+// uses one to load the current members, and then follows their changes. Where memory allows, a [Keeper] prevents the
+// indexes from expiring.
 package backlog

@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
@@ -73,7 +72,7 @@ func (p *pending) countFrom(ctx context.Context, seq uint64) (n uint64) {
 	defer cancel()
 	for _, filter := range p.filters {
 		body := fmt.Appendf(nil, `{"seq":%d,"batch":1,"next_by_subj":%q}`, seq, filter)
-		m, err := p.store.js.Conn().RequestWithContext(ctx, "$JS.API.DIRECT.GET."+subject.StreamTransitions, body)
+		m, err := p.store.js.Conn().RequestWithContext(ctx, directGet, body)
 		if err == nil && m.Header.Get("Status") == "" {
 			later, _ := strconv.ParseUint(m.Header.Get("Nats-Num-Pending"), 10, 64) // 0 if absent
 			n += 1 + later

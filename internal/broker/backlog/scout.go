@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
@@ -184,27 +183,22 @@ func (s *Scout) indexSome(ctx context.Context, seq uint64) (uint64, error) {
 	step := max(1, s.survey.perFile/touchesPerFile)
 	for range filesPerSkip {
 		_, err := s.getAll(ctx, touchesPerFile, func(i uint64) leader.Query {
-			return leader.Query{Seq: seq + i*step, Next: absentSubject}
+			return indexQuery(seq + i*step)
 		})
 		seq += touchesPerFile * step
 		if err != nil || seq > s.survey.last {
 			return seq, err
 		}
 	}
-	m, err := s.store.get(ctx, leader.Query{Seq: seq, Next: ">"})
-	if m == nil {
-		return s.survey.last + 1, err
-	}
-	return m.Seq, nil
+	return s.survey.skipDeleted(ctx, s.store, seq)
 }
 
-// getAll sends the queries for one file together, so that a distant client needs one round trip for it.
+// indexQuery returns a query that loads or renews the index of a sequence's file.
+func indexQuery(seq uint64) leader.Query { return leader.Query{Seq: seq, Next: absentSubject} }
+
+// getAll sends the queries for one file to the leader.
 func (s *Scout) getAll(ctx context.Context, count uint64, query func(i uint64) leader.Query) ([]*leader.Message, error) {
-	if err := s.pacer.wait(ctx); err != nil {
-		return nil, err
-	}
-	defer s.pacer.finished(time.Now())
-	return parallel.Map(int(count), int(count), func(i int) (*leader.Message, error) {
-		return s.store.get(ctx, query(uint64(i)))
+	return s.pacer.together(ctx, count, func(i uint64) (*leader.Message, error) {
+		return s.store.get(ctx, query(i))
 	})
 }

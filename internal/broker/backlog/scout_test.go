@@ -22,6 +22,7 @@ const (
 
 // modelStore has the server's files and their indexes, in the time of a synctest bubble.
 type modelStore struct {
+	store    // a scout asks no replica
 	isVIP    func(seq uint64) bool
 	readTime time.Duration // of a file without an index
 	denied   bool

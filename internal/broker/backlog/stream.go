@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -9,12 +10,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 const (
-	// fileBytes is the size of the stream's files, before compression.
+	// fileBytes is the size of the stream's files, before compression. With a limit on its size they have twice as
+	// much, and so get more requests than they need.
 	fileBytes = 4 << 20
 	// shortFiles is how many files the server may search unprepared.
 	shortFiles = 2
@@ -25,12 +28,16 @@ const (
 	pauseMax = time.Second
 	// requestTimeout bounds one request.
 	requestTimeout = 5 * time.Second
+	// directGet is answered by a random replica.
+	directGet = "$JS.API.DIRECT.GET." + subject.StreamTransitions
 )
 
 // store is the stream's leader. Tests replace it with a model of its files.
 type store interface {
 	info(context.Context, ...jetstream.StreamInfoOpt) (*jetstream.StreamInfo, error)
 	get(context.Context, leader.Query) (*leader.Message, error)
+	// askReplica sends a query to a random replica instead, and drops the response.
+	askReplica(context.Context, leader.Query) error
 	// permitted reports whether the credentials allow get.
 	permitted(context.Context) bool
 	// reconnects changes when the server may have restarted.
@@ -63,6 +70,17 @@ func (s natsStore) get(ctx context.Context, q leader.Query) (*leader.Message, er
 	return leader.Get(ctx, s.js.Conn(), subject.StreamTransitions, q)
 }
 
+func (s natsStore) askReplica(ctx context.Context, q leader.Query) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	body, err := json.Marshal(q)
+	if err != nil {
+		return err
+	}
+	_, err = s.js.Conn().RequestWithContext(ctx, directGet, body)
+	return err
+}
+
 func (s natsStore) permitted(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -93,10 +111,20 @@ func (l layout) isShort(seq uint64) bool {
 	return l.bytes <= shortFiles*fileBytes || l.filesFrom(seq) < shortFiles
 }
 
+// skipDeleted returns the first stored sequence from seq on, or one after the last.
+func (l layout) skipDeleted(ctx context.Context, s store, seq uint64) (uint64, error) {
+	m, err := s.get(ctx, leader.Query{Seq: seq, Next: ">"})
+	if m == nil {
+		return l.last + 1, err
+	}
+	return m.Seq, nil
+}
+
 // pacer leaves the server time to store the transitions that queue up behind a slow read. Between two reads that follow
 // each other directly, it stores only one.
 type pacer struct {
 	roundTrip time.Duration // the part of a read's time that is the network's
+	took      time.Duration // the rest of the last read's time
 	next      time.Time
 }
 
@@ -111,8 +139,9 @@ func (p *pacer) start(ctx context.Context, s store) (permitted bool) {
 // finished notes a read. The pause grows with the square of its time, because a slower one has waited for other
 // processes' reads, and all of them together must leave gaps: 10 ms after 20 ms, but 360 ms after 120 ms.
 func (p *pacer) finished(began time.Time) {
-	if took := time.Since(began) - p.roundTrip; took >= slowRead {
-		pause := time.Duration(float64(took) * float64(took) / float64(evenRead))
+	p.took = time.Since(began) - p.roundTrip
+	if p.took >= slowRead {
+		pause := time.Duration(float64(p.took) * float64(p.took) / float64(evenRead))
 		p.next = time.Now().Add(min(pause, pauseMax))
 	}
 }
@@ -123,6 +152,15 @@ func (p *pacer) wait(ctx context.Context) error {
 		_ = retry.Sleep(ctx, pause) // callers expect the context's error, not its cause
 	}
 	return ctx.Err()
+}
+
+// together sends the requests for one file as one read, so that a distant client needs one round trip for it.
+func (p *pacer) together(ctx context.Context, count uint64, request func(i uint64) (*leader.Message, error)) ([]*leader.Message, error) {
+	if err := p.wait(ctx); err != nil {
+		return nil, err
+	}
+	defer p.finished(time.Now())
+	return parallel.Map(int(count), int(count), func(i int) (*leader.Message, error) { return request(uint64(i)) })
 }
 
 // matches reports whether a record's subject matches a filter with at most one wildcard.

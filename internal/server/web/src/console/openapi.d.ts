@@ -3795,6 +3795,8 @@ export interface components {
             /** Format: int64 */
             evaluation: number;
             id: string;
+            /** Format: int64 */
+            indexMemoryBytes?: number;
             lastHandOver?: components["schemas"]["ActorsHandOver"];
             leased: boolean;
             leaving: boolean;

@@ -1,0 +1,4 @@
+package clusterdir
+
+// Name returns the server's name in its cluster.
+func (s *Server) Name() string { return s.server.Name() }

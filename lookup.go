@@ -110,7 +110,7 @@ func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transitio
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("members of %q: %w", audience, ErrAudience)
 	}
-	members, err := c.currentEntries(ctx, subject.Transitions(string(audience)))
+	members, err := c.currentEntries(ctx, subject.Transitions(string(audience)), audience)
 	if err != nil {
 		return nil, fmt.Errorf("members of %s: %w", audience, err)
 	}
@@ -128,7 +128,7 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 	if err := c.awaitUser(ctx, key); err != nil {
 		return nil, err
 	}
-	memberships, err := c.currentEntries(ctx, subject.UserTransitions(token))
+	memberships, err := c.currentEntries(ctx, subject.UserTransitions(token), AllAudiences)
 	if err != nil {
 		return nil, fmt.Errorf("memberships of %s: %w", key, err)
 	}
@@ -138,15 +138,16 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 
 // currentEntries returns the last transition of each membership record that matches the pattern, if it is an
 // entry.
-func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transition, error) {
+func (c *Client) currentEntries(ctx context.Context, pattern string, audience AudienceKey) ([]Transition, error) {
 	deadline := time.Now().Add(lookupTimeout)
 	opening, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	r, err := backlog.Open(opening, c.nc, pattern)
+	r, err := c.openReader(opening, pattern, audience)
 	if err != nil {
 		return nil, classify(err)
 	}
 	defer r.Close()
+	r.BridgeChanges = true
 	gigabytes := int64(r.Stream().State.Bytes / 1e9) // a load may have to pass over all of them
 	ctx, cancel = context.WithDeadline(ctx, deadline.Add(time.Duration(gigabytes)*lookupTimeout))
 	defer cancel()
@@ -157,6 +158,23 @@ func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transiti
 		return err
 	})
 	return entries, classify(err)
+}
+
+// openReader opens a reader of the records that match a pattern. They are those of one audience, or belong to
+// [AllAudiences].
+func (c *Client) openReader(ctx context.Context, pattern string, audience AudienceKey) (*backlog.Reader, error) {
+	r, err := backlog.Open(ctx, c.nc, pattern)
+	if err != nil || audience == AllAudiences {
+		return r, err
+	}
+	r.CountMembers = func(ctx context.Context) (int, error) {
+		count, err := c.Count(ctx, audience)
+		if errors.Is(err, ErrNotInstalled) { // without a node, a long list delays no transition
+			return 0, nil
+		}
+		return count, err
+	}
+	return r, nil
 }
 
 // Explain shows why a user currently is, or is not, a member of an audience. It retries and fails like

@@ -252,3 +252,52 @@ func TestConsumePullsASparseBacklogFileByFile(t *testing.T) {
 		t.Errorf("the first pull was for %d transitions, want 1", pull.Batch)
 	}
 }
+
+func TestLoadsKeepAMemberWhoseCarriedValueChanges(t *testing.T) {
+	t.Parallel()
+	s, ctx := newRecordSite(t), t.Context()
+	s.enter("ann")
+	_, err := s.client.js.Publish(ctx, subject.Transition("vip", "ann"), []byte(`{"type":"exited","cause":"changed"}`))
+	testutil.Must(t, err)
+	s.enter("ben")
+
+	members, err := s.client.Members(ctx, "vip")
+	testutil.Must(t, err)
+	memberships, err := s.client.Memberships(ctx, "ann")
+	testutil.Must(t, err)
+	set, err := s.client.MemberSet(ctx, "vip")
+	testutil.Must(t, err)
+	defer set.Stop()
+	if len(members) != 2 || len(memberships) != 1 || set.Len() != 2 {
+		t.Errorf("got %d members, %d memberships and a set of %d, want 2, 1 and 2", len(members), len(memberships), set.Len())
+	}
+
+	// A watcher will get Ann's next entry, and must not get two in a row.
+	w, err := s.client.Watch(ctx, "vip", WithMembers())
+	testutil.Must(t, err)
+	defer w.Stop()
+	if first, err := w.Next(ctx); first.Key != "ben" {
+		t.Errorf("the watcher's first member: got %q and %v, want ben", first.Key, err)
+	}
+}
+
+func TestReaderGetsTheNodesCount(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	r, err := s.client.openReader(t.Context(), subject.Transitions("vip"), "vip")
+	testutil.Must(t, err)
+	defer r.Close()
+	if got, err := r.CountMembers(t.Context()); got != 0 || err != nil {
+		t.Errorf("without a node: got %d and %v, want 0", got, err)
+	}
+	_, err = s.client.nc.Subscribe(subject.RequestMembers, func(m *nats.Msg) {
+		var request lookupRequest
+		if json.Unmarshal(m.Data, &request) == nil && request.Audience == "vip" {
+			_ = m.Respond([]byte(`{"count": 7}`))
+		}
+	})
+	testutil.Must(t, err)
+	if got, err := r.CountMembers(t.Context()); got != 7 {
+		t.Errorf("got %d and %v, want 7", got, err)
+	}
+}

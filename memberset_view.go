@@ -60,10 +60,11 @@ func (v *memberView) load(ctx context.Context, audience AudienceKey) error {
 	if err != nil {
 		return err
 	}
-	v.reader, err = backlog.Open(ctx, v.client.nc, subject.Transitions(string(audience)))
+	v.reader, err = v.client.openReader(ctx, subject.Transitions(string(audience)), audience)
 	if err != nil {
 		return classify(err)
 	}
+	v.reader.BridgeChanges = true
 	return classify(v.reader.Load(ctx, backlog.KeepKeys, v.apply))
 }
 

@@ -163,7 +163,7 @@ func audienceOrAll(a AudienceKey) AudienceKey { return cmp.Or(a, "all audiences"
 
 // watchStream returns a watcher that delivers the current members, and then every transition.
 func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watcher, error) {
-	r, err := backlog.Open(ctx, c.nc, transitionsFilter(audience))
+	r, err := c.openReader(ctx, transitionsFilter(audience), audience)
 	if err != nil {
 		return nil, classify(err)
 	}

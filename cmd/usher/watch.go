@@ -13,6 +13,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/backlog"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
@@ -26,8 +28,9 @@ func newWatch(term *terminal) *cobra.Command {
 audience, user, cause and reasons.
 
 With --members, the current members come first, followed without a gap by all
-changes. With millions of memberships, the first can take several minutes.
-Otherwise only new transitions are printed, with the lowest latency.
+changes. With millions of memberships, the first can take several minutes; a
+terminal shows the progress. Without --members, only new transitions are
+printed, with the lowest latency.
 
 With operator permissions, rejected messages are noted on standard error: those
 of the last hour, and then new ones.`,
@@ -57,6 +60,10 @@ func watch(ctx context.Context, term *terminal, flags *connFlags, audience usher
 	defer client.Close()
 	var options []usher.WatchOption
 	if members {
+		load := new(backlog.Progress)
+		ctx = backlog.WithProgress(ctx, load)
+		stop := showLoad(term, load)
+		defer stop()
 		options = append(options, usher.WithMembers())
 	}
 	w, err := client.Watch(ctx, audience, options...)
@@ -88,6 +95,15 @@ func watch(ctx context.Context, term *terminal, flags *connFlags, audience usher
 		return context.Cause(ctx)
 	}
 	return fmt.Errorf("the connection to %s was closed", flags.url)
+}
+
+// showLoad prints the progress on a terminal, until the first member arrives or stop is called.
+func showLoad(term *terminal, load *backlog.Progress) (stop func()) {
+	return retry.Every(progressEvery, func(time.Time) {
+		if term.errTerminal && !load.Done() {
+			term.say("still loading the members: %d %% read", load.Percent())
+		}
+	})
 }
 
 // diagnoseTimeout can be short, because a server reports at once that a request has no responders.

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"hash/maphash"
 	"maps"
 	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // keptBytesMax bounds the entries that [KeepFew] holds.
@@ -27,28 +30,69 @@ const (
 // Load passes on each record's last message, unless that is an exit, in the order of the stream. It ends at the first
 // error of each.
 func (r *Reader) Load(ctx context.Context, keep Keep, each func(*Message) error) error {
-	set := newEntrySet(keep)
-	complete, err := r.readRecords(ctx, set)
-	if err == nil && !complete {
-		set = newEntrySet(keep)
-		err = r.readHistory(ctx, set)
-	}
+	defer r.progress.done.Store(true)
+	set, err := r.read(ctx, keep)
 	if err != nil {
 		return err
 	}
-	return r.deliver(ctx, set, each)
+	return r.deliver(ctx, set, func(m *Message) error {
+		r.progress.done.Store(true)
+		return each(m)
+	})
 }
 
-// readHistory adds all matching messages, in the order of the files.
-func (r *Reader) readHistory(ctx context.Context, set *entrySet) error {
+// errListed ends a scan that has become needless.
+var errListed = errors.New("the records were read one by one")
+
+// read returns the complete set of entries, from either the records or their history.
+func (r *Reader) read(ctx context.Context, keep Keep) (*entrySet, error) {
+	listed, scanned := newEntrySet(keep), newEntrySet(keep)
+	history := r.consumer.pending
+	if min(history, r.opened.State.NumSubjects) <= r.listedMax {
+		if complete, err := r.readRecords(ctx, listed, history); complete || err != nil {
+			return listed, err
+		}
+		return scanned, r.readHistory(ctx, scanned, nil)
+	}
+	// There may be too many records to list. The scan's first messages tell.
+	err := r.readHistory(ctx, scanned, func(sample []string) error {
+		if !r.hasFewRecords(ctx, sample, history) {
+			return nil
+		}
+		complete, err := r.readRecords(ctx, listed, history)
+		if complete {
+			return errListed
+		}
+		return err
+	})
+	if errors.Is(err, errListed) {
+		return listed, nil
+	}
+	return scanned, err
+}
+
+// readHistory adds all matching messages, in the order of the files. It passes the records of the first ones to
+// sampled, unless that is nil, and ends if that fails.
+func (r *Reader) readHistory(ctx context.Context, set *entrySet, sampled func(records []string) error) error {
 	if err := r.preferLeader(ctx); err != nil {
 		return err
 	}
 	announced, read := r.consumer.pending, uint64(0)
+	var sample []string
 	err := r.scan(ctx, func(m *Message) error {
 		read++
-		set.add(m)
-		return nil
+		r.progress.set(read, announced)
+		if !r.bridges(m.Data) {
+			set.add(m)
+		}
+		if sampled == nil || read > sampleLength {
+			return nil
+		}
+		sample = append(sample, m.Subject)
+		if read < sampleLength {
+			return nil
+		}
+		return sampled(sample)
 	})
 	// Ben entered and exited long ago. If his record expires or is erased after the scan has read the entry, it never
 	// sees the exit. A record is deleted oldest first, so a second scan no longer finds the entry either.
@@ -153,4 +197,13 @@ func isExit(data []byte) bool {
 	}
 	var t struct{ Type string }
 	return json.Unmarshal(data, &t) == nil && t.Type == "exited"
+}
+
+// bridges reports whether a transition is an exit that [Reader.BridgeChanges] ignores.
+func (r *Reader) bridges(data []byte) bool {
+	if !r.BridgeChanges || !isExit(data) || !bytes.Contains(data, []byte(membership.CauseChanged)) {
+		return false
+	}
+	var t struct{ Cause membership.Cause } // a carried field can have the same name and value
+	return json.Unmarshal(data, &t) == nil && t.Cause == membership.CauseChanged
 }

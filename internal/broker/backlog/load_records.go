@@ -28,19 +28,62 @@ const (
 	cachedFilesMax = 64
 	// readsMax bounds the single reads in flight.
 	readsMax = 64
+	// sampleLength is how many messages give an estimate of the records.
+	sampleLength = 100
+	// lengthsMax bounds the requests for a record's length in flight.
+	lengthsMax = 8
 )
 
+// hasFewRecords reports whether a long history seems to belong to so few records that they are worth listing. The
+// sample has the record of each of its first messages. After a failure it reports false, because a scan always works.
+func (r *Reader) hasFewRecords(ctx context.Context, sample []string, history uint64) bool {
+	if r.CountMembers == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	records, err := r.estimateRecords(ctx, sample, history)
+	if err != nil || records > min(r.listedMax, r.readsWorthwhile(history)) {
+		return false
+	}
+	// The oldest records may be those of a few regulars, before a large import. A low count proves nothing, because
+	// it leaves out the former members.
+	members, err := r.CountMembers(ctx)
+	return err == nil && uint64(members) <= r.listedMax
+}
+
+// estimateRecords counts each message of a record with 40 transitions as a 40th of a record.
+func (r *Reader) estimateRecords(ctx context.Context, sample []string, history uint64) (uint64, error) {
+	lengths, err := parallel.Map(len(sample), lengthsMax, func(i int) (uint64, error) {
+		info, err := r.store.info(ctx, jetstream.WithSubjectFilter(sample[i])) // reads no file
+		if err != nil {
+			return 0, err
+		}
+		return info.State.Subjects[sample[i]], nil
+	})
+	var records float64
+	for _, length := range lengths {
+		records += 1 / float64(max(1, length)) // 0 after an erasure
+	}
+	return uint64(float64(history) * records / float64(len(sample))), err
+}
+
+// readsWorthwhile returns how many single reads cost as much as a scan of this many messages.
+func (r *Reader) readsWorthwhile(history uint64) uint64 {
+	return history/messagesPerRead + r.layout.filesFrom(0)*readsPerFile
+}
+
 // readRecords adds the last message of each record. It gives up if a scan of their history turns out to be cheaper.
-func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool, err error) {
-	history, files := r.consumer.pending, r.layout.filesFrom(0)
+func (r *Reader) readRecords(ctx context.Context, set *entrySet, history uint64) (complete bool, err error) {
+	files := r.layout.filesFrom(0)
 	onePull := history <= PullMax && r.layout.isShort(0)
 	var pace pacer
-	if onePull || min(history, r.opened.State.NumSubjects) > listedMax || !pace.start(ctx, r.store) {
+	if onePull || !pace.start(ctx, r.store) {
 		return false, nil
 	}
 	records, err := r.listRecords(ctx)
 	count := uint64(len(records))
-	if err != nil || count > history/messagesPerRead+files*readsPerFile {
+	if err != nil || count > r.readsWorthwhile(history) {
 		return false, err
 	}
 	// Processes that start together share each file if they read in the same order. It is a shuffled one, so that the
@@ -66,6 +109,7 @@ func (r *Reader) readRecords(ctx context.Context, set *entrySet) (complete bool,
 			used[m.Seq/r.layout.perFile] = true
 			set.add(&Message{Seq: m.Seq, Subject: m.Subject, Header: m.Header(), Data: m.Data})
 		}
+		r.progress.set(count-uint64(len(records)), count)
 		// Reads go together only while they stay within the files that the server has cached.
 		window = min(2*window, readsMax)
 		if len(used) > usedBefore {
@@ -103,7 +147,7 @@ func (r *Reader) readBatch(ctx context.Context, records []string) (messages []*l
 // and [Reader.Follow] passes on the exit.
 func (r *Reader) readLast(ctx context.Context, record string) (*leader.Message, error) {
 	m, err := r.store.get(ctx, leader.Query{Last: record})
-	for m != nil && m.Seq > r.layout.last {
+	for m != nil && (m.Seq > r.layout.last || r.bridges(m.Data)) {
 		if m.Predecessor() == 0 {
 			return nil, nil
 		}

@@ -38,6 +38,15 @@ type Message struct {
 // Call [Reader.Load] once, and then [Reader.Follow]. Both outlast restarts and elections: they fail only when their
 // context ends or the connection is closed. A Reader is not safe for concurrent use.
 type Reader struct {
+	// BridgeChanges makes Load ignore the exit by which a value with on_change is replaced. The user stays a member
+	// until the entry that follows it, so Load passes on the entry before it.
+	BridgeChanges bool
+	// CountMembers returns the nodes' count of the audience. Without it, Load scans every long history.
+	CountMembers func(context.Context) (int, error)
+
+	listedMax uint64 // tests lower it
+	progress  *Progress
+
 	store  natsStore
 	filter string
 	opened *jetstream.StreamInfo
@@ -55,6 +64,7 @@ type Reader struct {
 // Open returns a reader of the membership records that match a filter. The caller must close it.
 func Open(ctx context.Context, nc *nats.Conn, filter string) (*Reader, error) {
 	r := &Reader{store: newStore(nc), filter: filter, serverFilter: filter, scout: NewScout(nc, filter)}
+	r.listedMax, r.progress = listedMax, progressOf(ctx)
 	stream, err := r.store.js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
 		return nil, err

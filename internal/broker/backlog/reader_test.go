@@ -190,7 +190,7 @@ func TestSecondScanContinuesAfterFaults(t *testing.T) {
 	set := newEntrySet(KeepFew)
 	set.keptBytes = keptBytesMax
 	var got []uint64
-	testutil.Must(t, r.readHistory(s.ctx, set))
+	testutil.Must(t, r.readHistory(s.ctx, set, nil))
 	testutil.Must(t, r.deliver(s.ctx, set, func(m *Message) error {
 		got = append(got, m.Seq)
 		switch len(got) {

@@ -3882,6 +3882,9 @@ components:
           type: integer
         id:
           type: string
+        indexMemoryBytes:
+          format: int64
+          type: integer
         lastHandOver:
           $ref: "#/components/schemas/ActorsHandOver"
         leased:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -32,6 +33,7 @@ func TestKeptIndexesOutlastAnElection(t *testing.T) {
 	testutil.Must(t, err)
 	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: name, Subjects: []string{subject.TransitionsAll}, Replicas: 3, AllowDirect: true, MaxMsgsPerSubject: 64,
+		Duplicates: 100 * time.Millisecond, // a start reads the files within this window
 	})
 	testutil.Must(t, err)
 	for i := range messages {

@@ -127,7 +127,10 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 			return original.retryID == e.retryID && original.at <= since-f.plan.margin
 		})
 	})
-	if _, found := f.remoteLinks[k.key]; found || duplicated || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) {
+	// An entry that one of the key's links covers has left and returned. The auditor's replay only sees it leave.
+	returned := func(e *entry) bool { return e.at > since && k.owner(e.o, nil) != nil }
+	startUnknown := held && (slices.ContainsFunc(k.list, elsewhere) || slices.ContainsFunc(k.list, returned))
+	if _, found := f.remoteLinks[k.key]; found || duplicated || k.replaysRefusedLink(f, since) || startUnknown {
 		k.markInexact(map[string]bool{id: true})
 	}
 }

@@ -44,6 +44,7 @@ type subscription struct {
 	term     *term      // nil on standby
 	stopping int        // schedulers of ended terms that still have requests in flight
 	received uint64     // the consumer sequence of the latest message
+	arrived  time.Time  // when that was received
 	gaps     *gap.Detector
 	newGaps  uint64 // not yet in a tally
 	// settled has the stream sequences that were acknowledged within settledFor, whose redeliveries may be on their way.
@@ -187,6 +188,7 @@ func (s *subscription) receive(m *nats.Msg) {
 		s.beginTerm(pin)
 	}
 	s.received = meta.Sequence.Consumer
+	s.arrived = d.arrived
 	s.countDropped(r, first)
 
 	t := s.term

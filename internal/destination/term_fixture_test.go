@@ -154,6 +154,7 @@ type termNode struct {
 	engines   atomic.Int32           // how many it has started
 	throttled atomic.Bool            // its next request gets a 429
 	lost      atomic.Pointer[string] // if set, its messages to subjects with this prefix reach nobody
+	perByte   atomic.Int64           // the nanoseconds that it takes to receive a byte
 }
 
 func (s *termSite) connect(name string) *termNode {
@@ -212,7 +213,7 @@ func (n *termNode) InProcessConn() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &termLink{Conn: conn, node: n, incoming: make(chan []byte, 1024)}
+	l := &termLink{Conn: conn, node: n, incoming: make(chan []byte, 1<<16)}
 	go l.readAhead() // synctest waits for it
 	return l, nil
 }
@@ -243,6 +244,11 @@ func (l *termLink) Read(data []byte) (int, error) {
 	if l.arrived.Len() == 0 {
 		l.arrived.Write(<-l.incoming) // once that is closed, the empty buffer gives io.EOF
 		<-time.After(time.Microsecond)
+	}
+	if perByte := time.Duration(l.node.perByte.Load()); perByte > 0 {
+		const packetMax = 1500
+		data = data[:min(len(data), packetMax)]
+		<-time.After(perByte * time.Duration(min(len(data), l.arrived.Len())))
 	}
 	return l.arrived.Read(data)
 }

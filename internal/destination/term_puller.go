@@ -21,6 +21,8 @@ const (
 	// pullMax and pullBytesMax bound a request, except for a single larger message.
 	pullMax      = 2000
 	pullBytesMax = 1 << 20
+	// redeliveryPullMin is the size from which the requests for redeliveries grow.
+	redeliveryPullMin = 16
 	// pullEvery is how often the holder of the pin renews its request, which keeps the pin (rule 34a).
 	pullEvery = time.Second
 	// idlePullEvery is the same for a node without the pin.
@@ -33,6 +35,10 @@ const (
 
 // puller keeps a pull request waiting at a consumer. The client library's iterator cannot
 // change its interval, and an idle destination must cost almost nothing.
+//
+// The window bounds first deliveries, but not redeliveries. A node that asked for 2,000 each second and read 1,500
+// would fall ever further behind, and its polls would time out behind them. So a request for redeliveries doubles
+// when the previous one is complete, and is small when it only keeps the pin (rule 34b).
 type puller struct {
 	nc       *nats.Conn
 	guard    *backlog.Guard
@@ -49,6 +55,10 @@ type puller struct {
 	large    bool       // the next message exceeds pullBytesMax
 	pending  uint64     // the consumer's backlog; 0 after a redelivery, which needs no search
 	after    uint64     // the sequence that the backlog follows
+
+	redelivering bool // the latest message was a redelivery
+	batch        int  // the size of the latest request
+	completed    bool // all of its messages have been received
 }
 
 type pullRequest struct {
@@ -130,13 +140,14 @@ func whenClosed(sub *nats.Subscription) <-chan struct{} {
 // always waiting.
 func (p *puller) pull(reply string) (next time.Duration) {
 	p.mu.Lock()
-	batch := cmp.Or(p.guard.SparseBatch(p.pending, p.after), pullMax)
-	r := pullRequest{Batch: batch, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
+	p.batch = p.nextBatch()
+	r := pullRequest{Batch: p.batch, MaxBytes: pullBytesMax, Group: pinGroup, Pin: p.pin}
 	if p.large {
 		r.Batch, r.MaxBytes = 1, math.MaxInt32
 	}
 	p.reply = reply
 	p.received = false
+	p.completed = false
 	p.large = false
 	p.mu.Unlock()
 
@@ -152,6 +163,17 @@ func (p *puller) pull(reply string) (next time.Duration) {
 	return next
 }
 
+// nextBatch returns the size of the next request. The caller holds p.mu.
+func (p *puller) nextBatch() int {
+	switch {
+	case !p.redelivering:
+		return cmp.Or(p.guard.SparseBatch(p.pending, p.after), pullMax)
+	case p.completed:
+		return min(2*p.batch, pullMax)
+	}
+	return redeliveryPullMin
+}
+
 // handle passes a message on. If it has a new pin, the next request is sent at once, with that pin.
 func (p *puller) handle(m *nats.Msg) {
 	if m.Reply == "" {
@@ -165,7 +187,9 @@ func (p *puller) handle(m *nats.Msg) {
 	}
 	p.received = true
 	p.pending = 0
-	if meta, err := m.Metadata(); err == nil && meta.NumDelivered == 1 {
+	meta, err := m.Metadata()
+	p.redelivering = err != nil || meta.NumDelivered > 1
+	if !p.redelivering {
 		p.pending, p.after = meta.NumPending, meta.Sequence.Stream
 	}
 	p.mu.Unlock()
@@ -185,7 +209,10 @@ func (p *puller) status(m *nats.Msg) {
 	case description == "message size exceeds maxbytes":
 		p.large = !p.received
 		notify(p.again)
-	case description == "leadership change", description == "batch completed":
+	case description == "batch completed":
+		p.completed = true
+		notify(p.again)
+	case description == "leadership change":
 		notify(p.again)
 	default:
 		p.trouble()

@@ -206,7 +206,11 @@ func (s *subscription) awaitsClaim(info *jetstream.ConsumerInfo) *term {
 // expireResults drops the acknowledged sequences, and a group's results, that no term can need any more.
 // The caller holds s.mu.
 func (s *subscription) expireResults(info *jetstream.ConsumerInfo, asked time.Time) {
-	maps.DeleteFunc(s.settled, func(_ uint64, at time.Time) bool { return asked.Sub(at) > settledFor })
+	kept := settledFor
+	if s.term.active() && s.received < info.Delivered.Consumer {
+		kept = ackWait // their redeliveries may be among the late messages
+	}
+	maps.DeleteFunc(s.settled, func(_ uint64, at time.Time) bool { return asked.Sub(at) > kept })
 	switch t := s.term; {
 	case !s.cfg.group():
 	case t.active() && t.pin == pinOf(info):
@@ -229,7 +233,8 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 	}
 	t.paused = s.readSwitch(info)
 	if t.active() {
-		missed := s.received < info.Delivered.Consumer // receive notices that only if another message follows
+		// receive notices a loss only if another message follows. While messages arrive, the rest may only be late.
+		missed := s.received < info.Delivered.Consumer && s.arrived.Before(asked)
 		if !missed && !t.fenced() {
 			return s.renew(t, info, asked)
 		}
@@ -237,13 +242,23 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 		return settings{ackWait: recallWait}
 	}
 	if !t.complete(info) {
-		return settings{ackWait: recallWait} // rule 34b
+		return settings{ackWait: recallWaitAfter(asked.Sub(t.began))} // rule 34b
 	}
 	if s.awaitsEarlierTerm(t) {
 		return settings{}
 	}
 	s.activate(ctx, t, info)
 	return s.renew(t, info, asked)
+}
+
+// recallWaitAfter returns the ack wait of a recovery that has lasted for some time. It grows, so that the server
+// repeats fewer of the messages that the term has. Those of earlier terms are older than this one, so they remain due.
+func recallWaitAfter(lasted time.Duration) time.Duration {
+	wait := recallWait
+	for 2*wait <= lasted {
+		wait *= 2
+	}
+	return min(wait, ackWait)
 }
 
 // standBy ends any term of a process that does not have the pin. The caller holds s.mu.

@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (schedule, pages, subscribers and models only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			" (bursts, cold-bursts, schedule, pages, subscribers and models only if named, rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
 			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
@@ -53,11 +53,15 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 		return usagef("--customers %d: expected at most %d", s.Customers, benchCustomersMax)
 	case !nodesGiven && slices.Contains(s.Rows, bench.RowRolling):
 		return usagef("--rows rolling requires --nodes")
+	case s.HasBursts() && slices.Contains(s.Rows, bench.RowSchedule):
+		return usagef("--rows schedule has fixed dates, which leave no time for bursts: measure them in separate runs")
 	}
 	if !f.Changed("rows") {
+		onlyIfNamed := []string{
+			bench.RowBursts, bench.RowColdBursts, bench.RowSchedule, bench.RowPages, bench.RowSubscribers, bench.RowModels,
+		}
 		s.Rows = slices.DeleteFunc(all, func(row string) bool {
-			onlyIfNamed := slices.Contains([]string{bench.RowSchedule, bench.RowPages, bench.RowSubscribers, bench.RowModels}, row)
-			return onlyIfNamed || (row == bench.RowRolling && !nodesGiven)
+			return slices.Contains(onlyIfNamed, row) || (row == bench.RowRolling && !nodesGiven)
 		})
 	}
 	if s.Replicas > 1 {
@@ -140,6 +144,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	if slices.Contains(r.Settings.Rows, bench.RowModels) {
 		audiences += " and three for a model"
 	}
+	if r.Settings.HasBursts() {
+		audiences += " and seven for bursts"
+	}
 	term.print("Workload  %s with ten traits, %s, 200 live events/s; transitions and members verified",
 		count(r.Settings.Customers, "customer"), audiences)
 	term.print("")
@@ -178,6 +185,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 // printCustomerNotes prints the figures that only some rows have.
 func printCustomerNotes(term *terminal, r *bench.CustomerReport) {
 	for i := range r.Rows {
+		if row := &r.Rows[i]; row.Burst > 0 {
+			term.print("%s: took %.2f s, and other visitors waited at most %.0f ms.", row.Title, row.Seconds, row.Live.Max)
+		}
 		if row := &r.Rows[i]; row.Deadlines.Samples > 0 {
 			term.print("%s: the visitors' deadlines have a p99 of %.1f ms.", row.Title, row.Deadlines.P99)
 		}

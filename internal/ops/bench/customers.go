@@ -29,12 +29,14 @@ const (
 	RowSubscribers = "subscribers" // subscribers load the members; every customer enters seven more audiences
 	RowSchedule    = "schedule"    // a sale starts and ends for every customer
 	RowModels      = "models"      // a stored sync loads products, events look them up, and prices drop for stored viewers
+	RowBursts      = "bursts"      // old customers return at once, after a restart and later; each has seven more memberships
+	RowColdBursts  = "cold-bursts" // the same on nodes that keep no index
 )
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
 	return []string{
-		RowSchedule, RowExits, RowReturning, RowPages, RowSubscribers,
+		RowBursts, RowColdBursts, RowSchedule, RowExits, RowReturning, RowPages, RowSubscribers,
 		RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowModels, RowVisits,
 	}
 }
@@ -105,6 +107,8 @@ type Row struct {
 	Processes        []Usage `json:"processes"`
 	// AddedHeapBytes is the most by which a node's live heap has grown since before a model's first load.
 	AddedHeapBytes int64 `json:"addedHeapBytes,omitempty"`
+	// Burst is the number of old customers who returned at once.
+	Burst int `json:"burst,omitempty"`
 	// Entries is the number of users whom a load has made enter.
 	Entries int `json:"entries,omitempty"`
 	// CommandMemoryBytes is the peak resident memory of the operator's command.
@@ -186,8 +190,9 @@ func RunCustomers(ctx context.Context, s CustomerSettings, progress func(string)
 			return nil, fmt.Errorf("measure %s: %w%s", op.name, running.stop(err), in.nodeLogs())
 		}
 		report.Rows = append(report.Rows, row)
-		if s.History > 0 { // a run can take hours
-			progress(fmt.Sprintf("  took %.1f s and %.1f s of CPU; live p99 %.0f ms, longest %.0f ms", row.Seconds, row.CPUSeconds, row.Live.P99, row.Live.Max))
+		if s.History > 0 || in.HasBursts() { // a run can take hours
+			progress(fmt.Sprintf("  took %.1f s and %.1f s of CPU; live p99 %.0f ms, longest %.0f ms; added %d MB",
+				row.Seconds, row.CPUSeconds, row.Live.P99, row.Live.Max, row.AddedMemoryBytes/1e6))
 		}
 	}
 	return report, running.stop(nil)

@@ -28,6 +28,8 @@ type installation struct {
 	members  map[membership.AudienceKey]int // expected
 
 	saleStart, saleEnd time.Time // of [RowSchedule]
+	burstCustomers     int       // who have returned in a burst
+	keepsNoIndex       bool      // for the nodes that start next
 
 	compacted   atomic.Bool   // a node has logged compactedMessage
 	commandCPU  time.Duration // of the current row's commands
@@ -83,6 +85,9 @@ func (in *installation) open() error {
 	}
 	if in.measuresSubscribers() {
 		audiences += subscriberAudiences
+	}
+	if in.HasBursts() {
+		audiences += burstAudiences
 	}
 	apply := func() error { return in.operate("apply", in.definitions(audiences)) }
 	return inOrder(apply, in.awaitBalance, in.traffic.showCoupon, in.until(in.hasMembers), in.warmUp)

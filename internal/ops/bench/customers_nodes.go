@@ -144,6 +144,9 @@ func (in *installation) startNode(i int) error {
 	if !in.embeds(i) {
 		cmd.Env = append(cmd.Env, "USHER_LOCAL_COPY=local-copy") // a build without the flag ignores its variable
 	}
+	if in.keepsNoIndex {
+		cmd.Env = append(cmd.Env, "USHER_INDEX_MEMORY=0")
+	}
 	log, err := cmd.StderrPipe()
 	if err != nil {
 		return err

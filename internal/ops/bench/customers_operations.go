@@ -49,12 +49,12 @@ type operation struct {
 
 func (in *installation) operations() []operation {
 	customers := func() (probe, bool) { return in.traffic.nextCustomer(in.Customers) }
-	always := []operation{
+	loading := []operation{
 		{name: "idle", title: "Only the visitors on the site", run: in.idle(idleTime)},
 		{name: "load", title: "Loading the customers", run: in.load},
-		{name: "restart", title: "Restart", run: in.restart},
 	}
-	return slices.Concat(always, in.scheduleOperations(), in.exitOperations(), []operation{
+	restart := []operation{{name: "restart", title: "Restart", run: in.restart}}
+	return slices.Concat(loading, in.burstOperations(), restart, in.scheduleOperations(), in.exitOperations(), []operation{
 		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
 		{name: "returning-10", title: "Returning customers, 10/s", option: RowReturning, run: in.arrivals(slowArrivals, customers)},
 		{name: "returning-100", title: "Returning customers, 100/s", option: RowReturning, run: in.saved(in.arrivals(fastArrivals, customers))},
@@ -163,6 +163,10 @@ func (in *installation) load(row *Row) error {
 	in.members[proPlan] = in.customersWith(0, workload.ProEvery)
 	if in.measuresExits() {
 		in.members[account] = in.Customers
+	}
+	if in.HasBursts() { // the bursts then check each transition instead
+		in.members[subscribed] = in.Customers
+		defer delete(in.members, subscribed)
 	}
 	if err := in.withVisitors(row, func() error { return timed(row, in.publishCustomers, in.until(in.hasMembers)) }); err != nil {
 		return err

@@ -82,7 +82,7 @@ SIM_SMOKE := '^TestCases$$'
 # The test that checks the simulation itself, by breaking each rule of the protocol.
 SIM_MUTANTS := '^TestEachRuleMatters$$'
 # The sizes of sim-rest. `make release-check` runs the tests' larger defaults.
-SIM_SIZES := -losses=10 -upgrades=13 -lives=100 -varied=40 -properties=60
+SIM_SIZES := -losses=10 -upgrades=16 -lives=100 -varied=40 -properties=60
 # Tests that repeat one path for many seeds, routes, roles or messages. Only `make race-all` runs them with the race detector.
 REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal|LargeBacklog|NoPatternIsSkipped)'
 # The tests of package e2e/sim that `make sim` leaves to `make properties`.

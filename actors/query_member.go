@@ -47,7 +47,7 @@ func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, 
 		current, inFlight := index.unacknowledged(record)
 		return inFlight && current.position == sent.position
 	}
-	if inFlight && !n.awaitAck(ctx, key, sent.deferrable, unacknowledged) {
+	if inFlight && !n.awaitAck(ctx, key, unacknowledged) {
 		if _, err := n.acknowledgedMember(ctx, audience, key); err != nil { // for example, the lease has expired
 			return 0, err
 		}
@@ -58,14 +58,13 @@ func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, 
 	return n.acknowledgedMember(ctx, audience, key)
 }
 
-// awaitAck reports whether a user's transition is acknowledged within ackWaitMax.
-func (n *Node) awaitAck(ctx context.Context, key membership.UserKey, deferrable bool, unacknowledged func() bool) bool {
+// awaitAck reports whether a user's transition is acknowledged within ackWaitMax. It moves the user to the front,
+// because even a new record's transition may be waiting behind another of theirs.
+func (n *Node) awaitAck(ctx context.Context, key membership.UserKey, unacknowledged func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, ackWaitMax)
 	defer cancel()
-	if deferrable {
-		nothing := func(*userActor, *inspectUser) any { return struct{}{} }
-		_, _ = n.queryUser(ctx, &userQuery{key: key, read: nothing}) // any query expedites it; a failure only delays it
-	}
+	nothing := func(*userActor, *inspectUser) any { return struct{}{} }
+	_, _ = n.queryUser(ctx, &userQuery{key: key, read: nothing}) // a failure only delays the transition
 	for attempt := 0; unacknowledged(); attempt++ {
 		if retry.Sleep(ctx, retry.Backoff(attempt, recordPollMin, recordPollMax)) != nil {
 			return false

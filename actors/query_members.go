@@ -50,9 +50,8 @@ type memberIndex struct {
 
 // sentTransition is a transition that subscribers may have, although its owner has no acknowledgement.
 type sentTransition struct {
-	position   membership.Position
-	since      int64 // 0 for an exit that ends the membership
-	deferrable bool  // the bus may be holding it back
+	position membership.Position
+	since    int64 // 0 for an exit that ends the membership
 }
 
 // indexedKey names an audience's members. Only callers that ask for shadows see those of a shadow audience.
@@ -98,7 +97,7 @@ func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
 
 // publish must be called before the transition is sent.
 func (r *memberIndex) publish(p partition.Publish) {
-	sent := sentTransition{position: p.Transition.Position, deferrable: p.Deferrable}
+	sent := sentTransition{position: p.Transition.Position}
 	if p.Transition.Kind == membership.Entered || p.Transition.Cause == membership.CauseChanged {
 		sent.since = sent.position.At
 	}

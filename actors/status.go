@@ -405,7 +405,7 @@ func (n *Node) Backlog() (backlog int) {
 	return backlog
 }
 
-// Deferred estimates the transitions of old members that wait for their turn. It is as cheap as [Node.Backlog].
+// Deferred estimates the transitions of old members that nobody waits for. It is as cheap as [Node.Backlog].
 func (n *Node) Deferred() (deferred int) {
 	for p := range n.stats {
 		if g := &n.stats[p]; g.is(serving) {

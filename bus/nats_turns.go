@@ -25,8 +25,6 @@ type fileTurns struct {
 	allowed func(waiting int) int
 	// turnMax ends a turn whose requests are unanswered.
 	turnMax time.Duration
-	// pauseMax bounds the pause after a turn, which otherwise lasts a quarter as long as the turn did.
-	pauseMax time.Duration
 
 	mu       sync.Mutex
 	files    []streamFile // that have waiting requests, the longest waiting first
@@ -56,11 +54,7 @@ func (t *fileTurns) add(file streamFile, request turnRequest) {
 // takeTurns sends the requests of one file after another, while it is needed.
 func (t *fileTurns) takeTurns() {
 	for requests := t.next(); requests != nil; requests = t.next() {
-		began := time.Now()
 		t.send(requests)
-		if t.pauseMax > 0 {
-			<-time.After(min(time.Since(began)/4, t.pauseMax))
-		}
 	}
 }
 

@@ -3,6 +3,7 @@ package bus
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -15,7 +16,10 @@ import (
 //
 // It does not block, and tries once. done receives the outcome: stored, refused, or in doubt.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
-	if p.Deferrable || b.records.holds(p.Register.Key) { // perhaps an old member's
+	if p.Deferrable {
+		p.Turn = partition.LastTurn
+	}
+	if b.records.delays(p.Register.Key, p.Turn, p.Expected) { // an old member's
 		b.schedulePublish(p, done)
 		return
 	}
@@ -35,9 +39,10 @@ func (b *Bus) publish(p partition.Publish, done func(partition.Published)) {
 	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
 
 	report := b.publishTrace(p, &w.msg, done)
+	sent := time.Now()
 	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
-			b.records.indexes.noteUsed(p.Expected, seq)
+			b.records.indexes.noteStored(p.Expected, seq, sent)
 			b.onTransitionStored(subj, p)
 		}
 		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq, At: b.Now().UnixMilli()})
@@ -75,6 +80,9 @@ func mustToken(key membership.UserKey) subject.Token {
 // which transitions the old owner has already stored.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	if r.Deferrable {
+		r.Turn = partition.LastTurn
+	}
+	if r.Turn != partition.NoTurn {
 		b.scheduleRead(r, done)
 		return
 	}
@@ -94,6 +102,7 @@ func (b *Bus) readRegister(r partition.ReadRegister, done func(partition.Registe
 				return
 			}
 			last := b.decodeMembership(&r.Register, m)
+			b.records.indexes.noteUsed(last.Sequence)
 			done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		})
 	})

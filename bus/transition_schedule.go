@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -10,20 +11,30 @@ import (
 
 // For a compare-and-set, the server needs the index of the file that holds the record's last message. It keeps an
 // index for two minutes after its last use. Building one takes tens of milliseconds, in which TRANSITIONS stores
-// nothing. So deferrable requests for such records take turns, and a live transition seldom waits for two files.
+// nothing. So requests for such records take turns, and other transitions seldom wait for two files (rule 44).
 
 const (
 	// indexSpan is the range of sequences that count as one file. A file of small transitions has several.
 	indexSpan = 2048
 	// A range may lie in two files, so its first use does not prove that all of it is indexed. Until it has been used
-	// usesMin times, its requests share turns with those of other such ranges, sharedTurnMax at a time.
+	// usesMin times, its deferrable requests share turns with those of other such ranges, sharedTurnMax at a time.
 	usesMin, sharedTurnMax = 8, 16
+	// tailSpan is how far from the end of the stream a live request needs no turn: about the file that is written.
+	tailSpan = 4 * indexSpan
 	// indexKept is how long an index counts as loaded.
 	indexKept = 90 * time.Second
 	// spansMax is the number of ranges whose use is remembered.
 	spansMax = 1 << 14
-	// indexPauseMax bounds the pause after a turn, in which the server has no file to read for this node.
+	// indexPauseMax bounds the pause after a slow turn, in which the server has no file to read for this node.
 	indexPauseMax = 25 * time.Millisecond
+	// turnFilesMax bounds the files of one turn. All of them may lack their index, although the last turn was fast.
+	turnFilesMax = 8
+	// A turn is fast within one and a half round trips plus fastMargin, which is less than an index takes to build.
+	fastMargin = 10 * time.Millisecond
+	// roundTripKept is how long the shortest round trip counts as the usual one.
+	roundTripKept = 10 * time.Second
+	// One in oldestEvery files is the longest waiting, whatever its priority, because it holds back a checkpoint.
+	oldestEvery = 16
 )
 
 var _ partition.DeferringBus = (*Bus)(nil)
@@ -31,99 +42,194 @@ var _ partition.DeferringBus = (*Bus)(nil)
 // recordScheduler orders a node's requests for membership records. Those of one user keep the order in which the
 // partition made them, also across audiences. It is safe for concurrent use.
 type recordScheduler struct {
-	turns   fileTurns
 	indexes indexTracker
 
-	mu      sync.Mutex                              // also held while a request that has waited is sent
-	waiting map[membership.UserKey][]*recordRequest // the first of each key waits for its turn
+	mu      sync.Mutex // guards the rest, and is held while a request that has waited is sent
+	waiting map[membership.UserKey]*waitingUser
+	queue   fileQueue
+	running bool // takeTurns has a goroutine
 }
 
 // recordRequest is a request that may have to wait.
 type recordRequest struct {
-	turn func() (turn streamFile, needed bool)
+	turn partition.Turn
+	seq  uint64 // of the record's last message
+	read bool
 	send turnRequest
+}
+
+// waitingUser holds a user's unsent requests. The first waits for its file.
+type waitingUser struct {
+	key      membership.UserKey
+	turn     partition.Turn // the earliest that any of the requests has had
+	requests []recordRequest
+	file     *waitingFile
 }
 
 func newRecordScheduler() *recordScheduler {
 	return &recordScheduler{
-		turns:   fileTurns{allowed: func(int) int { return 1 }, turnMax: timeoutMin, pauseMax: indexPauseMax},
 		indexes: indexTracker{spans: make(map[uint64]spanUse)},
-		waiting: make(map[membership.UserKey][]*recordRequest),
+		waiting: make(map[membership.UserKey]*waitingUser),
+		queue:   fileQueue{byID: make(map[streamFile]*waitingFile)},
 	}
 }
 
-// holds reports whether a request of the key is waiting.
-func (s *recordScheduler) holds(key membership.UserKey) bool {
+// delays reports whether a compare-and-set on a sequence may have to wait. The others need not be submitted.
+func (s *recordScheduler) delays(key membership.UserKey, turn partition.Turn, seq uint64) bool {
+	if turn == partition.LastTurn {
+		return true
+	}
+	if turn != partition.NoTurn && s.indexes.isOld(seq) {
+		return true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.waiting[key]) > 0
+	return s.waiting[key] != nil
 }
 
 // submit sends a request after the key's earlier ones, and in its turn if it needs one.
-func (s *recordScheduler) submit(key membership.UserKey, r *recordRequest) {
+func (s *recordScheduler) submit(key membership.UserKey, r recordRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting[key] = append(s.waiting[key], r)
-	if len(s.waiting[key]) == 1 {
-		s.advance(key)
-	}
-}
-
-// advance sends a key's requests up to the first that needs a turn. The caller holds mu.
-func (s *recordScheduler) advance(key membership.UserKey) {
-	for i, r := range s.waiting[key] {
-		if turn, needed := r.turn(); needed {
-			s.waiting[key] = s.waiting[key][i:]
-			s.turns.add(turn, func(answered func()) { s.onTurn(key, r, answered) })
-			return
-		}
-		r.send(func() {})
-	}
-	delete(s.waiting, key)
-}
-
-// onTurn sends a request whose turn has come, unless it was expedited.
-func (s *recordScheduler) onTurn(key membership.UserKey, r *recordRequest, answered func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	waiting := s.waiting[key]
-	if len(waiting) == 0 || waiting[0] != r {
-		answered()
+	u := s.waiting[key]
+	if u == nil {
+		u = &waitingUser{key: key, turn: r.turn, requests: []recordRequest{r}}
+		s.waiting[key] = u
+		s.advance(u)
 		return
 	}
-	r.send(answered)
-	s.waiting[key] = waiting[1:]
-	s.advance(key)
+	u.requests = append(u.requests, r)
+	if r.turn != partition.NoTurn { // a new record stays behind, and hurries nothing
+		s.moveUp(u, r.turn)
+	}
 }
 
-// expedite sends a key's waiting requests.
-func (s *recordScheduler) expedite(key membership.UserKey) {
+// expedite moves a key's waiting requests up to a turn.
+func (s *recordScheduler) expedite(key membership.UserKey, turn partition.Turn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.waiting[key] {
-		r.send(func() {})
+	if u := s.waiting[key]; u != nil {
+		s.moveUp(u, turn)
 	}
-	delete(s.waiting, key)
 }
 
-// Expedite sends the key's deferred requests without waiting for their turns.
-func (b *Bus) Expedite(e partition.Expedite) { b.records.expedite(e.Key) }
+// moveUp gives a user an earlier turn. The caller holds mu.
+func (s *recordScheduler) moveUp(u *waitingUser, turn partition.Turn) {
+	if turn < u.turn {
+		s.queue.remove(u)
+		u.turn = turn
+		s.advance(u)
+	}
+}
 
-// schedulePublish lets a publish wait for its user's earlier requests and, if it is deferrable, for its file's turn.
-func (b *Bus) schedulePublish(p partition.Publish, done func(partition.Published)) {
-	turn := func() (streamFile, bool) {
-		if !p.Deferrable {
-			return streamFile{}, false
+// advance sends a user's requests up to the first that needs a turn. The caller holds mu.
+func (s *recordScheduler) advance(u *waitingUser) {
+	for len(u.requests) > 0 {
+		if file, needed := s.neededFile(u); needed {
+			s.queue.add(file, u)
+			if !s.running {
+				s.running = true
+				go s.takeTurns()
+			}
+			return
 		}
-		return b.records.indexes.turnFor(p.Expected)
+		u.sendFirst(func() {})
 	}
-	b.records.submit(p.Register.Key, &recordRequest{turn: turn, send: unlessStopped(b, b.publish, p, done)})
+	delete(s.waiting, u.key)
 }
 
-// scheduleRead lets a read wait for its file's turn. The server reads the file even if it has its index.
+func (u *waitingUser) sendFirst(answered func()) {
+	u.requests[0].send(answered)
+	u.requests = u.requests[1:]
+}
+
+// neededFile returns the file for whose turn a user's first request must wait, if any.
+func (s *recordScheduler) neededFile(u *waitingUser) (file streamFile, needed bool) {
+	switch r := &u.requests[0]; {
+	case r.turn == partition.NoTurn || u.turn == partition.NoTurn:
+		return streamFile{}, false
+	case u.turn != partition.LastTurn:
+		return fileOf(r.seq), s.indexes.isOld(r.seq)
+	case r.read: // the server reads the file even if it has its index
+		return fileOf(r.seq), true
+	default:
+		return s.indexes.turnFor(r.seq)
+	}
+}
+
+// takeTurns serves the waiting files. A fast turn suggests that the server has their indexes, so the next one takes
+// twice as many files. After a slow one, it takes one again.
+func (s *recordScheduler) takeTurns() {
+	for files := 1; ; {
+		began := time.Now()
+		answers := s.sendTurn(files)
+		if len(answers) == 0 {
+			return
+		}
+		awaitAnswers(answers, timeoutMin)
+		took := time.Since(began)
+		if s.indexes.isFast(took) {
+			files = min(2*files, turnFilesMax)
+			continue
+		}
+		files = 1
+		<-time.After(min(took/4, indexPauseMax))
+	}
+}
+
+// sendTurn sends the requests of the next files, and returns a channel for each response. If it returns none, the
+// caller takes no more turns.
+func (s *recordScheduler) sendTurn(files int) (answers []chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, file := range s.queue.take(files) {
+		for _, u := range file.users {
+			for range u.inFirstFile() {
+				answer := make(chan struct{}, 1)
+				answers = append(answers, answer)
+				u.sendFirst(func() { answer <- struct{}{} })
+			}
+			s.advance(u)
+		}
+	}
+	s.running = len(answers) > 0
+	return answers
+}
+
+// inFirstFile counts the user's leading requests that need no other file than the first one does.
+func (u *waitingUser) inFirstFile() int {
+	first := fileOf(u.requests[0].seq)
+	needsOther := func(r recordRequest) bool { return r.turn != partition.NoTurn && fileOf(r.seq) != first }
+	if i := slices.IndexFunc(u.requests, needsOther); i >= 0 {
+		return i
+	}
+	return len(u.requests)
+}
+
+func awaitAnswers(answers []chan struct{}, limit time.Duration) {
+	timeout := time.After(limit)
+	for _, answer := range answers {
+		select {
+		case <-answer:
+		case <-timeout:
+			return
+		}
+	}
+}
+
+// Expedite moves the key's waiting requests up to a turn, or sends them.
+func (b *Bus) Expedite(e partition.Expedite) { b.records.expedite(e.Key, e.Turn) }
+
+// schedulePublish lets a publish wait for its user's earlier requests, and for its file's turn.
+func (b *Bus) schedulePublish(p partition.Publish, done func(partition.Published)) {
+	send := unlessStopped(b, b.publish, p, done)
+	b.records.submit(p.Register.Key, recordRequest{turn: p.Turn, seq: p.Expected, send: send})
+}
+
+// scheduleRead is schedulePublish for a read.
 func (b *Bus) scheduleRead(r partition.ReadRegister, done func(partition.RegisterRead)) {
-	turn := func() (streamFile, bool) { return fileOf(r.Known), true }
-	b.records.submit(r.Register.Key, &recordRequest{turn: turn, send: unlessStopped(b, b.readRegister, r, done)})
+	send := unlessStopped(b, b.readRegister, r, done)
+	b.records.submit(r.Register.Key, recordRequest{turn: r.Turn, seq: r.Known, read: true, send: send})
 }
 
 // unlessStopped returns a function that sends a request, unless the bus has stopped by then.
@@ -139,55 +245,3 @@ func unlessStopped[Request, Response any](b *Bus, send func(Request, func(Respon
 		})
 	}
 }
-
-// indexTracker estimates which files of TRANSITIONS the server has indexed. It is safe for concurrent use.
-type indexTracker struct {
-	mu     sync.Mutex
-	spans  map[uint64]spanUse // by a range's number modulo spansMax
-	shared uint64             // requests that were given a shared turn
-}
-
-// spanUse counts the uses of a range since its index was last presumed dropped.
-type spanUse struct {
-	span uint64
-	uses int
-	last time.Time
-}
-
-// noteUsed records that the server has just used the indexes that hold some sequences. 0 is no sequence.
-func (x *indexTracker) noteUsed(sequences ...uint64) {
-	now := time.Now()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, seq := range sequences {
-		if span := seq / indexSpan; seq > 0 {
-			x.spans[span%spansMax] = spanUse{span: span, uses: x.uses(span, now) + 1, last: now}
-		}
-	}
-}
-
-// uses returns how often a range has been used lately. The caller holds mu.
-func (x *indexTracker) uses(span uint64, now time.Time) int {
-	use := x.spans[span%spansMax]
-	if use.span != span || now.Sub(use.last) >= indexKept {
-		return 0
-	}
-	return use.uses
-}
-
-// turnFor returns the turn of a compare-and-set on a sequence, and reports whether it needs one.
-func (x *indexTracker) turnFor(seq uint64) (turn streamFile, needed bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	switch uses := x.uses(seq/indexSpan, time.Now()); {
-	case uses == 0:
-		return fileOf(seq), true
-	case uses < usesMin:
-		x.shared++
-		return streamFile{stream: -1, span: x.shared / sharedTurnMax}, true
-	}
-	return streamFile{}, false
-}
-
-// fileOf returns the file that holds a sequence.
-func fileOf(seq uint64) streamFile { return streamFile{span: seq / indexSpan} }

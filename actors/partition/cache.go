@@ -46,9 +46,7 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 	f.holdForStep(in.Kind)
 	e := uc.entry(key)
 	uc.keepInMemory(e, &in)
-	if isUrgent(e, &in) {
-		uc.m.publisher.expedite(e)
-	}
+	uc.m.publisher.expedite(e, turnOfInput(e, &in))
 	if e.takesNewInput() {
 		uc.send(e, in, f)
 		return
@@ -205,6 +203,8 @@ func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, n
 // proceed continues the entry's save, erasure or reconciliation after a step or write has finished.
 func (uc *userCache) proceed(e *entry) {
 	switch {
+	case e.save == awaitingTurns:
+		uc.holdForSave(e)
 	case e.save == awaitingAcks:
 		uc.capture(e)
 	case e.save == awaitingTransfers && e.capturedTransfers == 0:

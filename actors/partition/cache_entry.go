@@ -17,8 +17,8 @@ import (
 //	active → stopping → erasing → gone  (erasure)
 //
 // A passivated or erased entry that holds inputs loads again. While active, each save goes through
-// awaitingAcks, capturing, awaitingTransfers and writing, and through comparing if the write is refused or in
-// doubt.
+// awaitingTurns, awaitingAcks, capturing, awaitingTransfers and writing, and through comparing if the write is
+// refused or in doubt.
 //
 // An input moves from held to delivered, and leaves that when it is stepped. Its results count in unacked and
 // transfers until they are stored.
@@ -67,7 +67,8 @@ type entry struct {
 	transfers int32       // transfers not stored
 	records   []memberRecord
 
-	urgentUpTo uint64 // the transitions of the messages up to this sequence are not deferred
+	turnUpTo  [LastTurn]uint64 // the transitions of the messages up to each sequence get that turn, or an earlier one
+	saveAfter uint64           // the last message that was read when the save was requested
 
 	captures          uint32 // how often the state was captured
 	capturedTransfers int32  // the part of transfers that precedes the last capture
@@ -91,8 +92,9 @@ const (
 type savePhase uint8
 
 const (
-	notSaving    savePhase = iota
-	awaitingAcks           // inputs are held until all sent ones are stepped and acknowledged
+	notSaving     savePhase = iota
+	awaitingTurns           // inputs are still sent, while the requests up to saveAfter may be waiting
+	awaitingAcks            // inputs are held until all sent ones are stepped and acknowledged
 	capturing
 	awaitingTransfers // captured; its transfers are not stored yet
 	writing

@@ -15,7 +15,10 @@ func (uc *userCache) onQuery(in Query) {
 	if e.packedIn == 0 && !in.Background {
 		e.packedIn = spareID
 	}
-	uc.m.publisher.expedite(e)
+	isLookup := !in.Background || in.AwaitsUpTo > 0
+	if isLookup || e.save == awaitingAcks { // the save holds any query until the user's transitions are stored
+		uc.m.publisher.expedite(e, FirstTurn)
+	}
 	uc.m.timers.hasten(e, in.AwaitsUpTo)
 	if e.takesNewInput() {
 		uc.inspect(e, in.ID)

@@ -4,15 +4,25 @@ import "github.com/usher-audiences/usher/rules/membership"
 
 // A save has four steps:
 //
-//  1. requestSave holds the user's further inputs.
+//  1. holdForSave holds the user's further inputs, once their requests have had their turns.
 //  2. capture asks the actor for its state, once the user's transitions are acknowledged.
 //  3. onCaptured builds the snapshot, and resumes the inputs. write stores it with compare-and-set.
 //  4. onSnapshotSaved ends the save. After a refusal, compare decides whether to write again.
 
-// requestSave starts to save an active user, unless a save is in progress. Inputs are held until the state is
-// captured.
+// requestSave starts to save an active user, unless a save is in progress.
 func (uc *userCache) requestSave(e *entry) {
 	if e.save != notSaving || e.phase != active {
+		return
+	}
+	e.save = awaitingTurns
+	e.saveAfter = uc.m.log.read.seq
+	uc.holdForSave(e)
+}
+
+// holdForSave holds the user's inputs until the state is captured. It first lets earlier requests have their turns,
+// which can take a minute, because a held event delays the identity merges of the whole partition (rule 44d).
+func (uc *userCache) holdForSave(e *entry) {
+	if e.awaitsTurn(e.saveAfter) {
 		return
 	}
 	uc.m.sweeper.catchUp(e)

@@ -68,7 +68,7 @@ type Config struct {
 	// [BackfillBus], and its temporary states those of package session.
 	StoreBackfills bool
 
-	// Defer marks the requests for membership records that no visitor waits for. It needs a [DeferringBus].
+	// Defer gives each request for a membership record its [Turn]. It needs a [DeferringBus].
 	Defer bool
 
 	// StagedErasure restarts an erased key before the log is searched. It needs ErasureList and a

@@ -108,6 +108,9 @@ func describeAlarm(e partition.Alarm) string {
 func describePublish(e partition.Publish) string {
 	line := fmt.Sprintf("publish key=%s audience=%s %s n=%d position=%s expected=%d", e.Register.Key, e.Register.Audience,
 		e.Transition.Kind, e.N, e.Transition.Position, e.Expected)
+	if e.Turn != partition.NoTurn {
+		line += fmt.Sprintf(" turn=%d", e.Turn)
+	}
 	if e.Deferrable {
 		line += " deferrable"
 	}

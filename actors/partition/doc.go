@@ -29,7 +29,7 @@
 //	cache_pack.go                       compressed snapshots of passivated users
 //	cache_rebuild.go      rebuilder     recovery from an undecodable snapshot
 //	publish.go            publisher     how a transition is stored exactly once
-//	publish_defer.go                    how old members' transitions yield to visitors'
+//	publish_defer.go                    how old members' transitions take turns
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
 //	publish_details.go    detailFiller  what an upgrade adds to snapshots for pages
 //	merge.go              merger        how identity merges and copies cross partitions

@@ -115,7 +115,8 @@ type Publish struct {
 	Transition *membership.Transition
 	Stored     int64 // the message's timestamp in the log, Unix nanoseconds
 	Trace      *Trace
-	Deferrable bool // a [DeferringBus] may delay it until an [Expedite]
+	Deferrable bool // its turn is the [LastTurn]
+	Turn       Turn // for which a [DeferringBus] may delay it
 }
 
 // ReadRegister asks for a membership record's last message: [RegisterRead].
@@ -124,6 +125,7 @@ type ReadRegister struct {
 	Attempt    uint64
 	Known      uint64 // the record's last known sequence, or 0
 	Deferrable bool   // as in [Publish]
+	Turn       Turn   // likewise
 }
 
 // Reject stores an invalid message with the reason: [RejectStored]. It is idempotent by Seq.

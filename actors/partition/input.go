@@ -271,7 +271,8 @@ type Replayed struct {
 type Query struct {
 	Key membership.UserKey
 	ID  uint64
-	// Background says that the query is no sign of a visit, so the user is not cached for it.
+	// Background says that the query is no sign of a visit, so the user is not cached for it. Without AwaitsUpTo,
+	// their transitions also keep their [Turn].
 	Background bool
 	// AwaitsUpTo, unless it is 0, says that the caller waits for the user's deadlines up to that instant. The next
 	// message of the log fires them. The response does not wait for that, so the caller repeats the query.

@@ -24,13 +24,14 @@ import (
 // No transition is lost either. Until it is stored or skipped, its message stays in flight, so no
 // checkpoint passes it (rule 6), and its user is not saved, so a replay derives it again (rule 4).
 //
-// publish_defer.go lets background work yield to visitors, and publish_loss.go handles a stream that has lost its tail.
+// publish_defer.go lets old records take turns, and publish_loss.go handles a stream that has lost its tail.
 type publisher struct {
 	m *Machine
 
 	unacked    int    // sum of entry.unacked
-	deferrable int    // of those, the transitions whose unanswered request may be waiting for its turn
+	deferrable int    // of those, the transitions whose unanswered request has the LastTurn
 	deadlines  int    // of those, the ones that a deadline caused
+	live       int    // of unacked, the transitions that may be waiting among those of live events
 	attempts   uint64 // ID of the last Publish or ReadRegister; none is reused
 
 	last     StoredTransition // the acknowledged transition with the highest sequence
@@ -42,7 +43,7 @@ type publisher struct {
 func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	pb.misplaceInSimulation(t, f)
 	if t.Cause == membership.CauseMerge { // also that of a deadline, when a merge has timed out
-		pb.expedite(e)
+		pb.expedite(e, NoTurn)
 	}
 	f.hold()
 	pb.expectAck(e)
@@ -50,7 +51,9 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	if e.phase == rebuilding && r.unused() {
 		r.mustRead = true // most of a rebuild's transitions are already stored
 	}
-	r.queue(&publication{transition: t, f: f})
+	p := &publication{transition: t, f: f}
+	pb.countIfLive(e, p)
+	r.queue(p)
 	if !r.busy() {
 		pb.publishNext(e, r)
 	}
@@ -83,10 +86,11 @@ func (pb *publisher) compareAndSet(e *entry, r *memberRecord) {
 		pb.m.reconciler.noteDifference(e, r)
 	}
 	p.attempt = pb.newAttempt()
+	turn := pb.assignTurn(e, r)
 	out := Publish{
 		Register: r.key(e), Transition: p.transition,
 		Expected: r.Sequence, N: r.N + 1, Attempt: p.attempt,
-		Deferrable: pb.markDeferrable(e, r),
+		Turn: turn, Deferrable: turn == LastTurn,
 	}
 	if cause := p.cause(); cause != nil {
 		out.Stored = cause.Time
@@ -113,7 +117,7 @@ func (pb *publisher) onPublished(in Published) {
 	if r == nil {
 		return
 	}
-	pb.unmarkDeferrable(r.first)
+	pb.setTurn(r.first, NoTurn)
 	assumeStored := in.Outcome == Doubt && pb.m.without(RuleReread)
 	if in.Outcome != Stored && !assumeStored {
 		pb.readRecord(e, r)
@@ -142,9 +146,10 @@ func (pb *publisher) noteStored(e *entry, r *memberRecord, in Published) {
 // readRecord reads a membership record on behalf of its first queued transition.
 func (pb *publisher) readRecord(e *entry, r *memberRecord) {
 	r.first.attempt = pb.newAttempt()
+	turn := pb.assignTurn(e, r)
 	pb.m.emit(ReadRegister{
 		Register: r.key(e), Attempt: r.first.attempt,
-		Known: r.Sequence, Deferrable: pb.markDeferrable(e, r),
+		Known: r.Sequence, Turn: turn, Deferrable: turn == LastTurn,
 	})
 }
 
@@ -156,7 +161,7 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 		return
 	}
 	r.first.attempt = 0
-	pb.unmarkDeferrable(r.first)
+	pb.setTurn(r.first, NoTurn)
 	pb.requeueSkipped(e, r)
 	pb.adoptLast(e, r, in.Last)
 	pb.reportPublishing(e, r, false)
@@ -218,6 +223,9 @@ func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *memb
 func (pb *publisher) dequeue(e *entry, r *memberRecord) {
 	p := r.first
 	r.first = p.next
+	if p.live {
+		pb.live--
+	}
 	pb.ack(e)
 	pb.m.log.release(p.f)
 }

@@ -23,7 +23,8 @@ type publication struct {
 	f          *flight
 	attempt    uint64       // ID of its unanswered Publish or ReadRegister; 0 if none
 	next       *publication // in the same record's queue
-	deferrable bool         // that attempt counts in publisher.deferrable
+	turn       Turn         // of that attempt
+	live       bool         // it counts in publisher.live
 	repairs    bool         // if published, it counts as a repair
 	// skipped is its predecessor, if a record that had lost it was already of that kind. It is tried again after a
 	// refusal, because an owner that is behind may have refilled the record with an older transition of the other kind.

@@ -401,13 +401,17 @@ func stepped(key membership.UserKey, a args) partition.Input {
 	for to := range strings.FieldsFuncSeq(a["gives"], func(r rune) bool { return r == ',' }) {
 		in.Transfers = append(in.Transfers, rules.EncodedTransfer{To: membership.UserKey(to)})
 	}
+	cause := membership.CauseEvent
+	if a["merge"] != "" {
+		cause = membership.CauseMerge
+	}
 	for _, k := range []string{"entered", "exited"} {
 		if a[k] == "" {
 			continue
 		}
 		in.Transitions = append(in.Transitions, membership.Transition{
 			Kind: transitionKind(k), Audience: membership.AudienceKey(a[k]), Key: key,
-			Position: membership.Position{At: a.int("at", 0), Seq: a.uint("seq")}, Cause: membership.CauseEvent, ExpiresAt: membership.Never,
+			Position: membership.Position{At: a.int("at", 0), Seq: a.uint("seq")}, Cause: cause, ExpiresAt: membership.Never,
 		})
 	}
 	return in

@@ -36,7 +36,7 @@ type Status struct {
 	Saved          int   // keys that may have a snapshot
 	Dirty          int   // upper bound of the users stepped since they were saved
 	Unacknowledged int   // transitions, rejections and transfers not yet stored
-	Deferrable     int   // of those, the transitions that a [DeferringBus] may be delaying
+	Deferrable     int   // of those, the transitions whose request has the [LastTurn]
 	Giving         int   // transfers not yet stored
 	Stuck          []int // partitions whose logs have accepted no transfer for several checkpoint intervals
 	Deadlines      int   // keys with a deadline, active or not

@@ -49,7 +49,7 @@ func (tm *timers) fireDue(f *flight) {
 // takeDue removes a deadline up to now from the index, and returns its key.
 type takeDue func(now int64) (membership.UserKey, bool)
 
-// fireVisitors fires up to most deadlines, whose transitions are not deferred.
+// fireVisitors fires up to most deadlines, whose transitions get the first turn.
 func (tm *timers) fireVisitors(take takeDue, most int, tick *rules.Input, f *flight) (fired int) {
 	for ; fired < most; fired++ {
 		key, ok := take(tick.At)
@@ -59,7 +59,7 @@ func (tm *timers) fireVisitors(take takeDue, most int, tick *rules.Input, f *fli
 		tm.m.cache.deliver(key, *tick, f)
 		e := tm.m.cache.entries[key]
 		tm.promote(e)
-		tm.m.publisher.expedite(e)
+		tm.m.publisher.expedite(e, FirstTurn)
 	}
 	return fired
 }
@@ -93,7 +93,7 @@ func (tm *timers) fireAwaited(tick *rules.Input, f *flight) {
 		tm.awaited.Delete(string(key))
 		if tm.takeIfDue(key, tm.m.cache.entries[key], tick.At) {
 			tm.m.cache.deliver(key, *tick, f)
-			tm.m.publisher.expedite(tm.m.cache.entries[key])
+			tm.m.publisher.expedite(tm.m.cache.entries[key], FirstTurn)
 		}
 	}
 }
@@ -114,10 +114,10 @@ const (
 // share returns the partition's share of deadlineWorkMax.
 func (tm *timers) share() int { return max(deadlineWorkMax/tm.m.cfg.Partitions, deadlineShareMin) }
 
-// spareWork returns the unused part of the share. The deferrable transitions of other causes use none of it.
+// spareWork returns the unused part of the share. Transitions of other causes that may be waiting use none of it.
 func (tm *timers) spareWork() int {
 	pb := &tm.m.publisher
-	transitions := pb.unacked - pb.deferrable + pb.deadlines
+	transitions := pb.unacked - pb.live - pb.deferrable + pb.deadlines
 	return tm.share() - tm.m.cache.loading - tm.m.cache.evicting - transitions
 }
 
@@ -126,7 +126,8 @@ func (tm *timers) spareForVisitors() int {
 	if tm.m.cache.loading+tm.m.cache.evicting >= tm.m.cfg.SavesMax/2 {
 		return tm.spareWork()
 	}
-	urgent := tm.m.publisher.unacked - tm.m.publisher.deferrable
+	pb := &tm.m.publisher
+	urgent := pb.unacked - pb.live - pb.deferrable
 	return max(tm.spareWork(), visitorReserve-urgent)
 }
 

@@ -182,7 +182,7 @@ func (o *owner) execute(e partition.Effect) {
 		partition.ReplayPack, partition.ReplayUnpack:
 		o.replayed(e)
 	case partition.Expedite:
-		o.expedite(e.Key)
+		o.expedite(e)
 	case partition.Dropped: // the stored results are checked instead
 	case partition.LossNoticed: // every owner reconciles when the world heals
 	case partition.Reconciled:

@@ -82,24 +82,38 @@ func (w *world) send(r request) {
 	}
 }
 
-// deferrableKey reports whether the bus may defer a request, and whose it is.
-func deferrableKey(e partition.Effect) (membership.UserKey, bool) {
+// turnOf returns the turn for which the bus may delay a request, and whose request it is.
+func turnOf(e partition.Effect) (membership.UserKey, partition.Turn) {
 	switch e := e.(type) {
 	case partition.Publish:
-		return e.Register.Key, e.Deferrable
+		return e.Register.Key, e.Turn
 	case partition.ReadRegister:
-		return e.Register.Key, e.Deferrable
+		return e.Register.Key, e.Turn
 	}
-	return "", false
+	return "", partition.NoTurn
 }
 
-// expedite ends the wait of a key's deferred requests.
-func (o *owner) expedite(key membership.UserKey) {
+// awaitsTurn draws whether a request waits for its turn. Fewer of the live ones concern old records.
+func (w *world) awaitsTurn(e partition.Effect) bool {
+	switch _, turn := turnOf(e); {
+	case turn == partition.LastTurn && w.chance(50):
+		w.fault("transition deferred")
+	case turn != partition.NoTurn && w.chance(10):
+		w.fault("transition waits for its turn")
+	default:
+		return false
+	}
+	return true
+}
+
+// expedite shortens or ends the wait of a key's requests.
+func (o *owner) expedite(e partition.Expedite) {
 	for i := range o.requests {
 		r := &o.requests[i]
-		if waiting, deferrable := deferrableKey(r.effect); deferrable && waiting == key {
+		if key, turn := turnOf(r.effect); turn > e.Turn && key == e.Key {
 			o.w.faults["transition expedited"]++
-			r.notYet = o.w.turn
+			left := max(0, r.notYet-o.w.turn)
+			r.notYet = o.w.turn + left*int(e.Turn)/int(turn)
 		}
 	}
 }

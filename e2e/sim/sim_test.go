@@ -115,7 +115,7 @@ func faultKinds() []string {
 		"deadline omitted", "user skipped by a change", "unrelated events skipped", "snapshot of an earlier revision loaded",
 		"the server's clock steps", "a node's clock steps", "slow load", "session unpacked", "panic in a step", "producer retries", "repeated before a change of rules",
 		"stale snapshot read from the local copy", "local copy lost", "local copy truncated", "local copy rolled back", "rolled-back record noticed",
-		"transition deferred", "transition expedited", "expiry known only from a purged snapshot", "expiry known only from a final state",
+		"transition deferred", "transition waits for its turn", "transition expedited", "expiry known only from a purged snapshot", "expiry known only from a final state",
 		"write refused", "write delayed", "acknowledgement lost, stored", "acknowledgement lost, not stored",
 		"registers compared", "key queried", "key erased", "key erased for good", "slow search for erased messages", "snapshot of a silent key removed", "forgotten key came back", "snapshot damaged", "alarm: snapshot_unusable", "rebuilt from a whole log",
 		"dropped after an erasure: events", "dropped after an erasure: traits", "dropped message deleted", "erased key came back", "block lifted", "purge of an erased snapshot lost",

@@ -245,8 +245,7 @@ func (o *owner) sendOne() bool {
 			r.notYet = o.w.turn + o.w.source.IntN(6000)
 			return true
 		}
-		if _, deferrable := deferrableKey(r.effect); deferrable && r.notYet == 0 && o.w.chance(50) {
-			o.w.fault("transition deferred")
+		if r.notYet == 0 && o.w.awaitsTurn(r.effect) {
 			r.notYet = o.w.turn + o.w.source.IntN(1500)
 			return true
 		}

@@ -5109,6 +5109,10 @@ components:
       properties:
         audience:
           type: string
+        awaitHours:
+          description: "How many would enter now but for enter_during: the draft's, or that of an audience that it reads."
+          format: int64
+          type: integer
         people:
           format: int64
           type: integer

@@ -35,8 +35,8 @@ type Preview struct {
 	drafts       []*audience.Definition
 	definitions  []audience.Versioned // of next
 	next         *rules.RuleSet
-	opened       *rules.RuleSet // see [Preview.openedRules]; nil until it is needed
-	unloaded     []Unloaded     // of the drafts
+	opened       *openedRules // nil until it is needed
+	unloaded     []Unloaded   // of the drafts
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int
@@ -53,7 +53,8 @@ type Preview struct {
 	// The state of the partition that is being counted.
 	forecast *Forecast
 	changing bool
-	exits    map[exit]bool // that the drafts cause
+	exits    map[exit]bool                  // that the drafts cause
+	admitted map[membership.AudienceKey]int // the entries that opening the hours causes; nil at any other step
 }
 
 // loadsDuringPreviewMax is how many revisions a preview leaves free for the loads that arrive while it counts. A run
@@ -340,8 +341,11 @@ func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membershi
 	return nil
 }
 
-// countTransition counts the transitions that the drafts cause.
+// countTransition counts the transitions that the drafts cause, and the entries that opening their hours causes.
 func (v *Preview) countTransition(t *membership.Published) {
+	if v.admitted != nil && t.Kind == membership.Entered {
+		v.admitted[t.Audience]++
+	}
 	if !v.changing || t.Shadow || t.Cause != membership.CauseRuleChanged {
 		return
 	}

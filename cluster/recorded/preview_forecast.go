@@ -31,7 +31,8 @@ type Forecast struct {
 	People []Mover `json:"people"`
 	// Missing has the carried fields of the drafts for which some members have no value.
 	Missing []Missing `json:"missing,omitempty"`
-	// Recipients has each draft that announces or has enter_during and, for a channel, every drafted audience.
+	// Recipients has each draft that announces, has enter_during or follows a stored audience with it. For a channel,
+	// it has every drafted audience.
 	Recipients []Recipients `json:"recipients,omitempty"`
 	// Discards has the conditions whose history the change discards for some users, by their id in hexadecimal.
 	Discards map[string]Discarded `json:"discards,omitempty"`
@@ -101,6 +102,7 @@ func (f *Forecast) scale(by float64) {
 	}
 	for i, r := range f.Recipients {
 		f.Recipients[i].People, f.Recipients[i].WithoutZone = all(r.People), all(r.WithoutZone)
+		f.Recipients[i].AwaitHours = all(r.AwaitHours)
 	}
 	for i, m := range f.Missing {
 		f.Missing[i].Members, f.Missing[i].Public = all(m.Members), all(m.Public)

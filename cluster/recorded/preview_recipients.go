@@ -7,6 +7,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/base/dotpath"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -21,6 +22,9 @@ type Recipients struct {
 	// the zone of the hours.
 	WithoutZone int    `json:"withoutZone,omitempty"`
 	Zone        string `json:"zone,omitempty"`
+	// AwaitHours is how many users would enter now but for enter_during: the draft's, or that of an audience that it
+	// reads. It includes those whom a channel cannot reach.
+	AwaitHours int `json:"awaitHours,omitempty" doc:"How many would enter now but for enter_during: the draft's, or that of an audience that it reads."`
 }
 
 func (f *Forecast) addRecipients(r Recipients) {
@@ -31,57 +35,98 @@ func (f *Forecast) addRecipients(r Recipients) {
 	}
 	f.Recipients[i].People += r.People
 	f.Recipients[i].WithoutZone += r.WithoutZone
+	f.Recipients[i].AwaitHours += r.AwaitHours
 }
 
 // hasRecipients reports whether the forecast has the [Recipients] of a draft.
 func (v *Preview) hasRecipients(d *audience.Definition) bool {
-	return d.IsAudience() && (d.Announces() || d.EnterDuring != nil || v.Reachable != nil)
+	if !d.IsAudience() {
+		return false
+	}
+	followsHours := slices.ContainsFunc(campaign.Originals(d, v.history.current), hasHours)
+	return d.Announces() || hasHours(d) || followsHours || v.Reachable != nil
 }
 
-// countRecipients must be a run's last step, because it may change the rules once more.
+func hasHours(d *audience.Definition) bool { return d.EnterDuring != nil }
+
+// countRecipients must be a run's last step, because it may change the rules twice more. It first opens the hours
+// alone, so that somebody who also waits for a start does not count as waiting for the hours.
 func (v *Preview) countRecipients(ctx context.Context, r *ruleChanger) (err error) {
 	if !slices.ContainsFunc(v.drafts, v.hasRecipients) {
 		return nil
 	}
 	if v.opened == nil {
-		if v.opened, err = v.openedRules(ctx); err != nil {
+		if v.opened, err = v.openRules(ctx); err != nil {
 			return err
 		}
 	}
-	if v.opened != v.next {
-		if err := v.replace(r, r.withRows(v.opened)); err != nil {
-			return err
-		}
+	awaitHours := make(map[membership.AudienceKey]int)
+	v.admitted = awaitHours
+	err = v.advance(r, v.opened.hours)
+	v.admitted = nil
+	if err != nil {
+		return err
+	}
+	if err := v.advance(r, v.opened.starts); err != nil {
+		return err
 	}
 	for _, d := range v.drafts {
 		if v.hasRecipients(d) {
-			v.forecast.addRecipients(v.recipientsOf(d, r))
+			count := v.recipientsOf(d, r)
+			count.AwaitHours = awaitHours[d.Audience]
+			v.forecast.addRecipients(count)
 		}
 	}
 	return nil
 }
 
-// openedRules returns the drafted rule set as if every future schedule had begun, and all hours were open. It has
-// the same conditions, so activating it needs no backfill.
-func (v *Preview) openedRules(ctx context.Context) (*rules.RuleSet, error) {
-	definitions, differs := slices.Clone(v.definitions), false
-	for i, d := range definitions {
-		start, _ := d.Schedule.Bounds()
-		future := start > v.forecast.At
-		if !future && d.EnterDuring == nil {
-			continue
-		}
-		opened := *d.Definition
-		opened.EnterDuring = nil
-		if future {
-			opened.Schedule = nil
-		}
-		definitions[i].Definition, differs = &opened, true
+// advance activates a rule set, unless the run already has it.
+func (v *Preview) advance(r *ruleChanger, set *rules.RuleSet) error {
+	if set.Revision() == r.run.Rules().Revision() {
+		return nil
 	}
-	if !differs {
-		return v.next, nil
+	return v.replace(r, r.withRows(set))
+}
+
+// openedRules are the drafted rule set without its timing. They have the same conditions, so activating them needs no
+// backfill.
+type openedRules struct {
+	hours  *rules.RuleSet // as if all hours were open
+	starts *rules.RuleSet // as if every future schedule had begun too
+}
+
+func (v *Preview) openRules(ctx context.Context) (*openedRules, error) {
+	definitions := v.definitions
+	// revise edits the definitions that are closed. If none is, it returns the previous rule set.
+	revise := func(previous *rules.RuleSet, closed func(*audience.Definition) bool, open func(*audience.Definition)) (*rules.RuleSet, error) {
+		differs := false
+		definitions = slices.Clone(definitions)
+		for i, d := range definitions {
+			if closed(d.Definition) {
+				opened := *d.Definition
+				open(&opened)
+				definitions[i].Definition, differs = &opened, true
+			}
+		}
+		if !differs {
+			return previous, nil
+		}
+		return v.installation.compileBound(ctx, previous.Revision()+1, definitions)
 	}
-	return v.installation.compileBound(ctx, v.next.Revision()+1, definitions)
+	hours, err := revise(v.next, hasHours, func(d *audience.Definition) { d.EnterDuring = nil })
+	if err != nil {
+		return nil, err
+	}
+	starts, err := revise(hours, v.startsLater, func(d *audience.Definition) { d.Schedule = nil })
+	if err != nil {
+		return nil, err
+	}
+	return &openedRules{hours: hours, starts: starts}, nil
+}
+
+func (v *Preview) startsLater(d *audience.Definition) bool {
+	start, _ := d.Schedule.Bounds()
+	return start > v.forecast.At
 }
 
 func (v *Preview) recipientsOf(d *audience.Definition, r *ruleChanger) Recipients {

@@ -10,7 +10,8 @@ import (
 )
 
 // describeTerms describes, a sentence each, what else than its rule decides an audience's campaign.
-// It finds the audience's caps in all.
+// It finds the audience's caps in all. It leaves out dates and hours, which a page joins with those of the
+// followed audiences and the channels.
 func describeTerms(d *audience.Definition, all []*audience.Definition) []string {
 	var terms []string
 	add := func(applies bool, format string, args ...any) {
@@ -18,14 +19,8 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 			terms = append(terms, schedule.ZoneInScope(fmt.Sprintf(format, args...), d.Scope))
 		}
 	}
-	if s := d.Schedule; s != nil {
-		add(true, "The audience has members only %s.", describeDates(s))
-		add(s.Announce, "It is announced to all who qualify.")
-	}
+	add(d.Announces(), "It is announced to all who qualify.")
 	add(d.HoldFor > 0, "They enter once that has been true for %s.", describeDuration(d.HoldFor))
-	if d.EnterDuring != nil {
-		add(true, "They enter only %s, and wait at other times.", schedule.DescribeHours(d.EnterDuring))
-	}
 	add(d.Linger > 0, "Members stay for %s after they stop matching.", describeDuration(d.Linger))
 	add(d.Cooldown > 0, "After an exit they cannot enter for %s.", describeDuration(d.Cooldown))
 	if d.MaxEntries != nil {

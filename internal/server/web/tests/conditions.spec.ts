@@ -175,7 +175,7 @@ test('a picker changes only what was picked', async ({ page }) => {
   await expectDraft(page, 'schedule', { ...schedule, end: '2097-11-30' })
 })
 
-test('dates and entry hours are set by clicks, and read the same once applied', async ({ page }) => {
+test('dates and sending hours are set by clicks, and read the same once applied', async ({ page }) => {
   await begin(page, 'audience: sale\nwhen: {trait: plan, eq: pro}\n')
   await click(page, 'start and end dates')
   await field(page, 'Start time').fill('10:00')
@@ -185,7 +185,7 @@ test('dates and entry hours are set by clicks, and read the same once applied', 
   await expect(page.getByText('The end must be after the start.')).toBeVisible()
   await field(page, 'End date').fill('2097-11-30')
   await click(page, 'Done')
-  await click(page, 'entry hours')
+  await click(page, 'sending hours')
   await slot(page, 'enter_during enter_during').click()
   await field(page, 'Until').selectOption('20:00')
   await field(page, 'Sunday').uncheck()
@@ -198,7 +198,7 @@ test('dates and entry hours are set by clicks, and read the same once applied', 
   ]
   for (const name of texts) await expect(page.getByRole('button', { name, exact: true })).toBeVisible()
   await applyDraft(page)
-  for (const text of texts) await expect(page.getByRole('region', { name: 'Rule' })).toContainText(text)
+  for (const text of texts) await expect(page.getByRole('group', { name: 'Dates and hours' })).toContainText(text)
 })
 
 test('the impact preview shows a user whom a node of 0.8.0 lists as exiting and entering', async ({ page }) => {

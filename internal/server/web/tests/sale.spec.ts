@@ -4,6 +4,9 @@ import { expect, type Page, test } from '@playwright/test'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { announced, announcementProblem, maxAgeOf } from '../src/console/campaign/dates'
+import { adviceWithOriginal, effectiveDates, effectiveHours } from '../src/console/campaign/effective'
+import { advisesSkip } from '../src/console/campaign/restored'
+import type { Channel } from '../src/console/destinations/channel'
 import type { Dates } from '../src/console/timing/dates'
 import { inspector } from './accessible'
 import { Clock } from './clock'
@@ -39,6 +42,7 @@ const existing = (host: string) => `consent: newsletter
 `
 
 const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
+const timing = (page: Page) => page.getByRole('group', { name: 'Dates and hours' })
 const messages = (id: string, ...campaigns: string[]) =>
   campaigns.map((campaign) => ({ to: `${id}@example.com`, campaign }))
 const track = (userId: string, event: string, properties = {}) => ({ type: 'track', userId, event, properties })
@@ -96,18 +100,18 @@ test('a sale starts and ends on time, and no message arrives at night', async ({
     await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
   })
 
-  await test.step('1. set quiet hours', async () => {
+  await test.step('1. set sending hours', async () => {
     await openView(page, 'Destinations')
     await link(page, 'email').click()
-    await field(page, 'Send only at certain hours').check()
+    await field(page, 'Set sending hours').check()
     await button(page, 'Save').click()
     const dialog = page.getByRole('dialog')
     await expect(field(page, 'Update wish')).toBeChecked()
-    await expect(dialog).toContainText('help: Its rule can stop matching before the hours begin')
+    await expect(dialog).toContainText('help: Its rule can stop matching before the sending hours begin')
     await expect(dialog.getByRole('button', { name: 'Save' })).toBeVisible()
     await inspect('sale-hours')
     await dialog.getByRole('button', { name: 'Save' }).click()
-    await expect(region(page, 'Channels')).toContainText('Sends only from 09:00 to 21:00')
+    await expect(region(page, 'Channels')).toContainText('Sending hours: from 09:00 to 21:00')
     expect(node.run('get', 'wish')).toContain('enter_during')
     expect(node.run('get', 'help')).not.toContain('enter_during')
   })
@@ -123,7 +127,12 @@ test('a sale starts and ends on time, and no message arrives at night', async ({
     await field(page, 'End date').fill(january(22))
     await build.click(page, 'Done')
     await page.getByRole('switch', { name: 'Visible to browsers' }).check()
+    // A real backfill ends too soon, so the node is asked for an audience that it lacks.
+    await page.route('**/v1/members', (route) => route.continue({ postData: { audience: 'not-yet' } }))
     await build.applyDraft(page)
+    await expect(page.getByText('Usher is preparing this audience')).toBeVisible()
+    await expect(page.getByText('no such audience')).toHaveCount(0)
+    await page.unrouteAll()
     await expect(page.getByTestId('state')).toHaveText('Scheduled')
     await expect(region(page, 'Members')).toContainText('0 users')
     await expect(region(page, 'Funnel')).toHaveCount(0)
@@ -141,6 +150,9 @@ test('a sale starts and ends on time, and no message arrives at night', async ({
     await page.emulateMedia({ colorScheme: 'light' })
     if (pictures) await page.screenshot({ path: `${pictures}/console-sale-light.png`, fullPage: true })
     await inspect('sale-announcement')
+    await field(page, 'End date').fill(january(25))
+    await expect(timing(page)).toContainText(/until the end of 22 Jan.*later end has no effect/s)
+    await field(page, 'End date').fill(january(22))
     await field(page, 'Start time').fill('13:04')
     await expect(page.getByText('The earliest start is in five minutes')).toBeVisible()
     await expect(button(page, 'Launch')).toBeDisabled()
@@ -199,8 +211,25 @@ test('a sale starts and ends on time, and no message arrives at night', async ({
   })
 
   await test.step('the console says who waits for the morning', async () => {
+    await page.goto(`${node.console}#/audiences/announcement-for-winter-sale`)
+    await expect(region(page, 'Funnel')).toContainText('Not entered yet: about 3 users')
+    await expect(region(page, 'Message')).toContainText('gets the message once')
+    await expect(page.getByText(/2[23] Jan/)).toHaveCount(1)
+    await expect(page.getByText('09:00 to 21:00')).toHaveCount(1)
+    await expect(timing(page).getByRole('link')).toHaveText(['Winter sale', 'email'])
+    await inspect('sale-waiting')
     await page.goto(`${node.console}#/audiences/help`)
-    await expect(page.getByRole('row', { name: /^Quiet hours/ }).getByRole('cell')).toHaveText('1')
+    await expect(page.getByRole('row', { name: /^Waiting/ }).getByRole('cell')).toHaveText('1')
+    await button(page, 'Pause').click()
+    await button(page, 'Resume').click()
+    const dialog = page.getByRole('dialog')
+    await dialog.getByRole('checkbox').check()
+    await expect(dialog).toContainText(/Up to 1 message is waiting.*Skipping also drops the 1 message/s)
+    await inspect('sale-resume')
+    await dialog.getByRole('checkbox').uncheck()
+    await dialog.getByRole('button', { name: 'Resume' }).click()
+    await link(page, 'Delivery log').click()
+    await expect(page.getByTestId('awaiting-hours')).toHaveText('1')
     await search(page, 'tokyo')
     await expect(region(page, 'Deliveries')).toContainText(`waits until 21 Jan ${year}, 09:00 (Asia/Tokyo time)`)
     await expect(region(page, 'Messages')).toContainText('21 Jan 01:00:00 GMT+1')
@@ -263,4 +292,53 @@ test('an announcement needs an end and five minutes, except for the dates that a
   }
   expect(announced({ start: '2027-11-01', end }, now)).toEqual(at('10:10', end))
   expect(maxAgeOf({ start: '2027-10-31', end: '2027-10-31', tz: 'Europe/Paris', announce: true })).toBe('25h')
+})
+
+test('a follower runs only within the dates of the audiences that it follows', () => {
+  const dates = (own: Dates, ...originals: Dates[]) =>
+    effectiveDates(
+      { schedule: own },
+      originals.map((schedule, i) => ({ audience: `a${i}`, schedule })),
+    )
+  const [first, third, fifth] = ['2027-01-01', '2027-01-03', '2027-01-05']
+  const text = 'until the end of 3 Jan 2027 (UTC)'
+  expect(dates({}, {})).toEqual({ text: '', cutShort: false })
+  expect(dates({ end: third }, { end: fifth })).toEqual({ text, cutShort: false })
+  expect(dates({ end: third }, { end: third })).toEqual({ text, endsWith: 'a0', cutShort: false })
+  expect(dates({}, { end: third })).toEqual({ text, endsWith: 'a0', cutShort: false })
+  expect(dates({ end: fifth }, { start: first, tz: 'Asia/Tokyo' }, { end: third })).toEqual({
+    text: `from 1 Jan 2027 (Asia/Tokyo time) ${text}`,
+    startsWith: 'a0',
+    endsWith: 'a1',
+    cutShort: true,
+  })
+  expect(dates({ start: fifth }, { end: third }).text).toMatch(/^never/)
+  expect(adviceWithOriginal('Choose a later end.', 'Sale')).toBe('Choose a later end, also for the audience Sale.')
+})
+
+test('equal hours are listed once, unless they are in an entity’s own zone', () => {
+  const hours = { hour: { lt: 6 }, tz: { trait: 'timezone' } }
+  const email: Channel = {
+    channel: 'email',
+    to: 'http',
+    address: { trait: 'email' },
+    consent: 'none',
+    send_during: hours,
+  }
+  const texts = (scope?: string) => effectiveHours({ scope, enter_during: hours }, [], [email]).map((h) => h.text)
+  const of = (whose: string) => `from 00:00 to 06:00 (each ${whose}’s time zone, or else UTC)`
+  expect(texts()).toEqual([of('person')])
+  expect(texts('account')).toEqual([of('account'), of('person')])
+})
+
+test('after a restore, Resume proposes to skip unless every message waits for a morning that is ahead', () => {
+  const waitingUntil = '2027-01-21T09:00Z'
+  const morning = Date.parse(waitingUntil)
+  const idle = { restored: true, pending: 0 }
+  const night = { ...idle, waiting: 30_000, waitingUntil }
+  expect(advisesSkip([night, idle], morning - 1)).toBe(false)
+  expect(advisesSkip([night], morning)).toBe(true)
+  expect(advisesSkip([{ ...night, pending: 1 }], morning - 1)).toBe(true)
+  expect(advisesSkip([idle], morning)).toBe(true)
+  expect(advisesSkip([{ pending: 1 }], morning)).toBe(false)
 })

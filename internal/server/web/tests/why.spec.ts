@@ -62,7 +62,7 @@ test('a marketer reads why a message was not sent, and edits a wait without warn
 
   await test.step('a guest waits, signs in and orders', async () => {
     send('device', { type: 'track', event: 'Checkout Started', anonymousId: 'device' })
-    await open('device', [/^Still waiting: the message is due at /, noOrder, notSignedUp])
+    await open('device', [/^Still waiting until .*: there is no verified address/, noOrder, notSignedUp])
     send('ann', { type: 'identify', anonymousId: 'device', userId: 'ann', traits: { email: 'ann@example.com' } })
     send('ann', { event: 'Order Completed', properties: { order_id: 'A' } })
     send('ann', { event: 'Signed Up' })

@@ -2597,6 +2597,11 @@ export interface components {
              * @description The sum of their pending transitions.
              */
             pending: number;
+            /**
+             * Format: int64
+             * @description The sum of their messages that wait for the sending hours.
+             */
+            waiting?: number;
         };
         DestinationConsumer: {
             /**
@@ -2875,6 +2880,18 @@ export interface components {
             throttled: number;
             /** @description The preset of a stored destination. */
             to?: string;
+            /**
+             * Format: int64
+             * @description A campaign's messages that wait for their sending hours, up to a minute ago.
+             */
+            waiting?: number;
+            /** @description The waiting messages could not be counted. */
+            waitingUnknown?: boolean;
+            /**
+             * Format: date-time
+             * @description When the first of them is due, or was.
+             */
+            waitingUntil?: string;
             /** @description A group's workers at all nodes, up to a second ago. Absent unless a node has counted them. */
             workers?: components["schemas"]["DestinationWorkers"];
         };
@@ -4343,6 +4360,11 @@ export interface components {
         };
         RecordedRecipients: {
             audience: string;
+            /**
+             * Format: int64
+             * @description How many would enter now but for enter_during: the draft's, or that of an audience that it reads.
+             */
+            awaitHours?: number;
             /** Format: int64 */
             people: number;
             /** Format: int64 */

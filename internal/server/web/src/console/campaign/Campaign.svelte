@@ -1,6 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import { ask } from '../ask'
+  import { listChannels } from '../destinations/channel'
   import { drafts, type Stored } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
@@ -10,7 +11,9 @@
   import { editor, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, when } from '../words'
+  import AwaitHours from './AwaitHours.svelte'
   import Banner from './Banner.svelte'
+  import DatesAndHours from './DatesAndHours.svelte'
   import Days from './Days.svelte'
   import Destinations from './Destinations.svelte'
   import Followed from './Followed.svelte'
@@ -24,7 +27,7 @@
   import Result from './Result.svelte'
   import Rule from './Rule.svelte'
   import Sends from './Sends.svelte'
-  import { hasEnded, listDestinations, messagesByAudience, nextDate, stateOf, stateOfDates } from './state'
+  import { hasEnded, listDestinations, messagesByAudience, stateOf, stateOfDates } from './state'
   import StateTag from './StateTag.svelte'
   import Warnings from './Warnings.svelte'
 
@@ -36,10 +39,12 @@
   const original = new Original(() => definition)
   const funnels: Funnels = new Funnels(() => (hasFunnel || row?.is.measured ? key : ''))
   const destinations = new Polled(2000, listDestinations)
+  const allChannels = new Polled(10_000, listChannels)
   let trouble = $state('')
   let withHistory = $state(false)
 
   const messages = $derived(messagesByAudience(destinations.value).get(key))
+  const channels = $derived(allChannels.value?.filter((c) => messages?.some((m) => m.channel === c.channel)) ?? [])
   const sends = $derived(destinations.value?.some((d) => d.audience === key && d.mode === 'trigger'))
   const row = $derived(live.row(key))
   const version = $derived(row?.version)
@@ -48,11 +53,14 @@
   const yaml = $derived(route.query.has('yaml'))
   const shadow = $derived(row?.status === 'shadow')
   const tried = $derived(live.row(`${key}-next`)?.status === 'shadow')
-  const error = $derived(connected && (stored.error || trouble))
+  /** It is stored, but some partition has not activated it yet, as during its backfill. */
+  const preparing = $derived(!stored.error && trouble.includes('no such audience'))
+  const error = $derived(connected && !preparing && (stored.error || trouble))
   const dated = $derived(stateOfDates(key))
   /** Pages can read it, and it sends no message. */
   const banner = $derived(sends === false && definition.public !== false && noun === 'user' && !shadow)
   const hasFunnel = $derived(!banner || !!destinations.value?.some((d) => (d.audience ?? key) === key))
+  const awaitsHours = $derived(!!original.rule?.enter_during && row?.status === 'active' && !dated && !preparing)
   const completeRevision = $derived(live.figures?.completeRevision)
 
   $effect(() => {
@@ -71,7 +79,6 @@
             </span>{/if}
         </h1>
         {#if messages}<StateTag of={stateOf(messages)} />{:else if dated}<StateTag of={dated} />{/if}
-        {#if nextDate(key)}<span class="quiet">{nextDate(key)}</span>{/if}
       </div>
       {#if stored.value}
         {@const { version, at, by } = stored.value}
@@ -97,6 +104,9 @@
     {/if}
   </div>
   {#if error}<p class="warning trouble" role="alert">{error}</p>{/if}
+  {#if preparing && stored.value}
+    <p class="notice" role="status">Usher is preparing this audience. Its members appear once past events are read.</p>
+  {/if}
   {#if messages}<Meaning {messages} />{/if}
   {#if stored.value?.schedule?.missedStart}<MissedStart {key} stored={stored.value} />{/if}
   {#if drafts.has(key) || messageDrafts.get(key)?.edited.length}
@@ -107,10 +117,11 @@
   {:else if shadow && !messages}
     <p class="notice">In shadow mode, destinations and pages get none of its members.</p>
   {/if}
-  <Warnings {key} />
+  <Warnings {key} endsWith={original.endsWith} />
   {#if stored.value && yaml}
     <section class="card panel" aria-label="YAML"><pre>{stored.value.yaml}</pre></section>
   {:else if stored.value}
+    {#if original.rule}<DatesAndHours {definition} originals={original.chain} {channels} card />{/if}
     {#if sends && !shadow}<Days {funnels} {noun} />{/if}
     <Followed {original} {noun} />
     <Rule stored={stored.value} {noun} />
@@ -123,7 +134,13 @@
   <div class="columns" hidden={yaml}>
     <div>
       {#if banner}<Members {key} bind:trouble />{/if}
-      {#if !shadow && hasFunnel}<div class="manage"><Funnel {funnels} {noun} /></div>{/if}
+      {#if !shadow && hasFunnel}
+        <div class="manage">
+          <Funnel {funnels} {noun}>
+            {#if awaitsHours}<AwaitHours yaml={stored.value.yaml} scope={row?.is.scope} />{/if}
+          </Funnel>
+        </div>
+      {/if}
       {#if !messages || shadow || withHistory}
         <History {key} />
       {:else}

@@ -1,12 +1,13 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import { skipReason } from '../destinations/words'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import { count, number, when } from '../words'
   import type { Funnels } from './funnels.svelte'
 
-  /** Everybody who entered, each in one row. `noun` names a member, such as user or account. */
-  let { funnels, noun }: { funnels: Funnels; noun: string } = $props()
+  /** Everybody who entered, each in one row. `noun` names a member, such as user or account. Refresh mounts `children` again. */
+  let { funnels, noun, children }: { funnels: Funnels; noun: string; children: Snippet } = $props()
 
   interface Row {
     label: string
@@ -18,6 +19,7 @@
   const ownerless = 'Or missing an owner, for example because it was created before the launch'
 
   let destination = $state('')
+  let refreshes = $state(0)
 
   const report = $derived(funnels.value)
   const stages = $derived(report?.destinations.find((d) => d.destination === destination) ?? report?.overall)
@@ -42,7 +44,7 @@
       }),
       { label: 'Failed', n: stages.failed, tone: 'bad' },
       ...unless0({ label: 'Pending', n: stages.pending - quietHours }),
-      ...unless0({ label: 'Quiet hours', n: quietHours, why: 'Pending until the channel’s hours begin' }),
+      ...unless0({ label: 'Waiting', n: quietHours, why: 'Until the channel’s sending hours begin' }),
       {
         label: 'Delivered',
         n: stages.delivered,
@@ -53,6 +55,11 @@
   })
   const share = (n: number) => (100 * n) / Math.max(1, report?.entered ?? 0)
   const before = (i: number) => rows.slice(0, i).reduce((sum, row) => sum + row.n, 0)
+
+  function refresh() {
+    refreshes++
+    void funnels.refresh()
+  }
 </script>
 
 {#snippet line({ label, n, tone, why }: Row, offset: number, whole = false)}
@@ -77,10 +84,11 @@
           {#each report.destinations as d (d.destination)}<option>{d.destination}</option>{/each}
         </select>
       {/if}
-      <button class="button small" aria-disabled={funnels.running} onclick={() => funnels.refresh()}>Refresh</button>
+      <button class="button small" aria-disabled={funnels.running} onclick={refresh}>Refresh</button>
     </div>
   </div>
   {#if funnels.error && live.lost === undefined}<p class="warning" role="status">{funnels.error}</p>{/if}
+  {#key refreshes}{@render children()}{/key}
   {#if report && stages}
     <table>
       <tbody>

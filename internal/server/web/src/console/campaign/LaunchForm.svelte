@@ -28,6 +28,7 @@
   import Announce from './Announce.svelte'
   import Backtest from './Backtest.svelte'
   import { announced, datesOf, launchProblem, maxAgeOf, type Mode } from './dates'
+  import { adviceWithOriginal } from './effective'
   import Fit from './Fit.svelte'
   import Followed from './Followed.svelte'
   import LaunchDates from './LaunchDates.svelte'
@@ -103,7 +104,7 @@
   const address = $derived(channel?.address.trait ?? 'email')
   const key = $derived(slugOf(name).slice(0, 64))
   const definition = $derived((plain(draft.doc, []) ?? {}) as Mapping)
-  const original = new Original(() => definition)
+  const original = new Original(() => (mode === 'always' ? definition : { ...definition, schedule: dates }))
   const complete = $derived(!!original.rule?.when && !sentence(draft.doc).some((l) => l.parts.some(isBlank)))
   const announces = $derived(mode === 'announce')
   const datesProblem = $derived.by(() => {
@@ -339,7 +340,7 @@
           <Schedule yaml={datedText} {channel} />
           {#if !channel.send_during && !original.rule?.enter_during}
             <p class={announces ? 'warning' : 'quiet'}>
-              It is also sent at night, unless an administrator gives the channel quiet hours.
+              It is also sent at night, unless an administrator gives the channel sending hours.
             </p>
           {/if}
           {#if entity}
@@ -426,7 +427,9 @@
       {:else if complete && (launching.error || review.error)}
         <p class="failure" role="alert">{launching.error || review.error}</p>
       {:else if complete}
-        {#each warnings as warning, i (i)}<p class="warning">{inWords(warning)}</p>{/each}
+        {#each warnings as warning, i (i)}<p class="warning">
+            {adviceWithOriginal(inWords(warning), original.endsWith)}
+          </p>{/each}
         {#each gaps as gap, i (i)}
           <div class="warning"><HistoryNote finding={{ message: gap.problem!, remedy: gap.remedy, gap }} /></div>
         {/each}

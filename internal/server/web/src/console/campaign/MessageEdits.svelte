@@ -74,18 +74,18 @@
   {/if}
   {#if advice === 'copy'}
     <div class="notice heading">
-      This rule ignores the channel’s hours. A person who enters and exits at night gets no message, but that entry
-      still counts towards any frequency cap.
+      This rule ignores the channel’s sending hours. A person who enters and exits at night gets no message, but that
+      entry still counts towards any frequency cap.
       <button class="button" onclick={() => draft.edit((text) => set(text, ['enter_during'], hours))}>
-        Use the channel’s hours
+        Use the channel’s sending hours
       </button>
     </div>
   {:else if advice === 'short' && draft.doc.has('enter_during')}
     <div class="notice heading">
-      People can stop matching this rule before its entry hours begin. You can remove those hours: the channel still
+      People can stop matching this rule before its sending hours begin. You can remove those hours: the channel still
       sends only during its own.
       <button class="button" onclick={() => draft.edit((text) => remove(text, ['enter_during']))}>
-        Remove the rule’s hours
+        Remove the rule’s sending hours
       </button>
     </div>
   {/if}

@@ -21,7 +21,7 @@
   <p>
     This announcement was still being prepared at its start, or was paused, so it may have missed people. A new start
     reaches only the people who were missed. It also cancels unsent messages, so first wait until the funnel shows none
-    as pending.
+    as pending or waiting.
   </p>
   {#if who.editor}<button class="button" onclick={draftNewStart}>Choose a new start</button>{/if}
 </div>

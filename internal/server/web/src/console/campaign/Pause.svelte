@@ -7,6 +7,7 @@
   import { Action } from '../manage/request.svelte'
   import { rest } from '../rest'
   import { remove } from '../rule/text'
+  import { advisesSkip } from './restored'
   import { longestWait } from './state'
   import Waiting from './Waiting.svelte'
 
@@ -34,7 +35,7 @@
   }
 
   function askToResume() {
-    skip = restored
+    skip = advisesSkip(paused, live.now)
     asking = true
   }
 
@@ -67,10 +68,13 @@
       </p>
     {:else}
       {#if restored}
-        <p class="warning">Some of the waiting messages may have been sent or cancelled since the backup was made.</p>
+        <p class="warning">
+          Some of the waiting messages may have been sent or cancelled since the backup was made. Unless you skip them,
+          they may be sent again.
+        </p>
       {/if}
       <Waiting
-        {messages}
+        messages={paused}
         pending={paused.reduce((sum, m) => sum + m.pending, 0)}
         limit={longestWait(messages)}
         bind:skip

@@ -109,7 +109,7 @@
   {/if}
   <p class="quiet">
     {#if announces}
-      Each {noun(draft.scope)} that matches between the start and the end causes one message.
+      Each {noun(draft.scope)} that matches between the start and the end causes at most one message.
     {:else if draft.scope}
       Each {noun(draft.scope)} that starts to match {period} sends a message to its owner, if they can be reached.
     {:else}

@@ -3,11 +3,15 @@
   import type { Channel } from '../destinations/channel'
   import { Latest } from '../manage/request.svelte'
   import { listDeclared } from '../rule/entities'
+  import DatesAndHours from './DatesAndHours.svelte'
   import { definitionOf, Original } from './original.svelte'
   import { type Cap, schedule } from './schedule'
 
-  /** Says when a person gets a campaign's message, and how often. `yaml` is the text of its audience. */
-  let { yaml, channel }: { yaml: string; channel?: Channel } = $props()
+  /**
+   * Says when a person gets a campaign's message, and how often. `yaml` is the text of its audience.
+   * `brief` leaves out the dates and hours.
+   */
+  let { yaml, channel, brief = false }: { yaml: string; channel: Channel; brief?: boolean } = $props()
 
   const caps = new Latest<Cap[]>()
   const definition = $derived(definitionOf(yaml))
@@ -18,6 +22,7 @@
 
 {#if original.rule?.when}
   <p data-testid="schedule">{schedule(original.rule, channel, caps.value)}</p>
+  {#if !brief}<DatesAndHours {definition} originals={original.chain} channels={[channel]} />{/if}
 {/if}
 
 <style>

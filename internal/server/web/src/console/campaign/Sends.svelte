@@ -43,7 +43,7 @@
     </div>
   </div>
   {#if read.value}
-    <Schedule {yaml} channel={read.value.channel} />
+    <Schedule {yaml} channel={read.value.channel} brief />
     <p><a href="#/channels/{status.channel}"><b>{status.channel}</b></a> <Terms channel={read.value.channel} /></p>
     {#if read.value.rows.length}
       <dl>

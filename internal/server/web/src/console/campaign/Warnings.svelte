@@ -4,9 +4,16 @@
   import { live } from '../live.svelte'
   import { inWords } from '../rule/findings'
   import { quoted, sentence } from '../words'
+  import { adviceWithOriginal } from './effective'
+
+  interface Props {
+    key: string
+    /** The name of the followed audience that has its end. */
+    endsWith?: string
+  }
 
   /** What doctor finds about an audience: its definition, its events and its destinations. */
-  let { key }: { key: string } = $props()
+  let { key, endsWith }: Props = $props()
 
   const every = 30_000 // ms; a node reuses its sample of the events for longer
   const version = $derived(live.row(key)?.version)
@@ -33,7 +40,7 @@
     {#each findings as f, i (i)}
       <li class={f.severity === 'error' ? 'failure' : 'warning'}>
         <p><b>{subject(f)}:</b> {quoted(f.found)}</p>
-        {#if f.remedy}<p>{inWords({ message: '', remedy: f.remedy })}</p>{/if}
+        {#if f.remedy}<p>{adviceWithOriginal(inWords({ message: '', remedy: f.remedy }), endsWith)}</p>{/if}
       </li>
     {/each}
   </ul>

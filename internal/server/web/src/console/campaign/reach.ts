@@ -6,7 +6,7 @@ import { number } from '../words'
 import type { Announcement } from './dates'
 import { people } from './schedule'
 
-type Forecast = Schemas['RecordedForecast']
+export type Forecast = Schemas['RecordedForecast']
 
 /** Returns the exact preview of each partition. */
 export async function previews(definitions: string, channel?: string, signal?: AbortSignal): Promise<Forecast[]> {
@@ -15,6 +15,14 @@ export async function previews(definitions: string, channel?: string, signal?: A
     all.push(await question('preview', { definitions, channel, partition: all.length }, signal))
   }
   return all
+}
+
+/** Returns the preview of all partitions. The node estimates it if an exact count takes more than a few seconds. */
+export async function quickPreview(definitions: string, signal?: AbortSignal): Promise<Forecast> {
+  const job = { definitions, movesOnly: true, quick: true, count: `console-${Math.random()}` }
+  let total = await question('preview', job, signal)
+  while (total.done < total.of) total = await question('preview', { ...job, done: total.done }, signal)
+  return total
 }
 
 export const sum = <T>(all: T[], value: (one: T) => number | undefined): number =>

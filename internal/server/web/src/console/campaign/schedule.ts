@@ -6,8 +6,6 @@ import { cartEventsOf, isNotInVisit } from '../rule/cart'
 import { hasOnly, listed, names, span, times } from '../rule/sentence'
 import { isMapping, type Mapping, same } from '../rule/text'
 import { secondsOf, sessionTimeout } from '../rule/waits'
-import { datesText } from '../timing/dates'
-import { type Hours, hoursText } from '../timing/hours'
 import { number } from '../words'
 import { datesOf } from './dates'
 
@@ -61,7 +59,7 @@ export function withOriginal(d: Mapping, original: Mapping): Mapping {
 
 const waitsForVisitEnd = (d: Mapping) => required(d.when).some(isNotInVisit)
 
-const scopeOf = (d: Mapping) => (typeof d.scope === 'string' && d.scope !== 'user' ? d.scope : '')
+export const scopeOf = (d: Mapping): string => (typeof d.scope === 'string' && d.scope !== 'user' ? d.scope : '')
 
 const eventsOf = (value: unknown): string[] => [value].flat().filter((name) => typeof name === 'string')
 
@@ -157,18 +155,9 @@ function frequency(d: Mapping, channel: Channel | undefined, caps: Cap[]): strin
 /** Says when a person gets the message, and how often. */
 export function schedule(d: Mapping, channel?: Channel, caps: Cap[] = []): string {
   const who = scopeOf(d) ? `Each ${noun(scopeOf(d))}’s owner` : 'A person'
-  const dates = datesOf(d)
-  const sentences = [
-    dates.announce
-      ? `${who} gets the message once: at the start if the rule matches then, or else as soon as it does.`
-      : `${who} gets the message ${moment(d)}, and ${frequency(d, channel, caps)}.`,
-  ]
-  if (datesText(dates)) sentences.push(`The campaign runs ${datesText(dates)}.`)
-  const hours = new Set(
-    [d.enter_during as Hours | undefined, channel?.send_during].flatMap((h) => (h ? hoursText(h) : [])),
-  )
-  if (hours.size) sentences.push(`Messages wait for the hours ${[...hours].join(', and then for those ')}.`)
-  return sentences.join(' ')
+  return datesOf(d).announce
+    ? `${who} gets the message once: at the start if the rule matches then, or else as soon as it does.`
+    : `${who} gets the message ${moment(d)}, and ${frequency(d, channel, caps)}.`
 }
 
 /** Estimates how soon, in seconds, a visitor's own actions can make a condition true again. */

@@ -168,14 +168,14 @@
         </p>
       {/if}
     </section>
-    <section class="card panel" aria-label="Quiet hours">
-      <h2>Quiet hours</h2>
+    <section class="card panel" aria-label="Sending hours">
+      <h2>Sending hours</h2>
       <label class="check">
-        <input type="checkbox" bind:checked={form.hasHours} disabled={!live.hasTiming} />Send only at certain hours
+        <input type="checkbox" bind:checked={form.hasHours} disabled={!live.hasTiming} />Set sending hours
       </label>
       <NeedsLevel />
       {#if form.hasHours}
-        <HoursPicker bind:value={form.hours} label="Sending hours" />
+        <HoursPicker bind:value={form.hours} />
         <p class="quiet">At other times, the messages of all campaigns wait. Tests are sent at once.</p>
       {/if}
     </section>

@@ -27,10 +27,10 @@
 
   const reasons: Record<string, string> = {
     same: 'Its rule needs no change.',
-    own: 'It keeps its own hours.',
+    own: 'It keeps its own sending hours.',
     shared: 'Its audience has other uses, and stays as it is.',
-    entity: 'Its messages follow the hours in each owner’s time zone.',
-    short: 'Its rule can stop matching before the hours begin, which cancels the message.',
+    entity: 'Its messages follow the sending hours in each owner’s time zone.',
+    short: 'Its rule can stop matching before the sending hours begin, which cancels the message.',
   }
 
   const offered = $derived([...new Set(campaigns.filter((c) => c.advice === 'copy').map((c) => c.audience))])
@@ -52,7 +52,7 @@
     const silenced = sum(keys, (key) => entering(impact, key))
     if (silenced) {
       warnings.unshift(
-        `${people(silenced)} waiting for the old hours would enter now, and get no message. To avoid that, save during the old hours, in their time zone.`,
+        `${people(silenced)} waiting for the old sending hours would enter now, and get no message. To avoid that, save during the old hours, in their time zone.`,
       )
     }
     return { documents, warnings }
@@ -67,7 +67,7 @@
 </script>
 
 <Dialog
-  title="Change the hours of these campaigns?"
+  title="Change the sending hours of these campaigns?"
   verb={review.value && 'Save'}
   submit={() => save(review.value!.documents)}
   {close}
@@ -77,7 +77,7 @@
     <p class="quiet">
       {hours
         ? 'An updated rule lets people enter only in these hours. Otherwise a person could enter and exit at night, and reach the frequency cap without getting a message.'
-        : 'A rule that is not updated still waits for the old hours.'}
+        : 'A rule that is not updated still waits for the old sending hours.'}
     </p>
   {/if}
   {#each offered as key (key)}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { Polled } from '../manage/request.svelte'
+  import { hoursText } from '../timing/hours'
   import { who } from '../who.svelte'
   import { listChannels, listChannelStatuses } from './channel'
   import Terms from './Terms.svelte'
@@ -19,6 +20,7 @@
       <a href="#/channels/{channel.channel}"><b>{channel.channel}</b></a>
       {#if statuses.value?.some((s) => s.name === channel.channel && s.paused)}<span class="tag slow">Paused</span>{/if}
       <Terms {channel} />
+      {#if channel.send_during}Sending hours: {hoursText(channel.send_during)}.{/if}
     </p>
   {:else}
     <p class="quiet">An administrator connects your email or push tool once. Editors then launch campaigns on it.</p>

@@ -31,6 +31,7 @@
   const name = $derived(status.name)
   const manages = $derived(status.channel ? who.editor : who.admin)
   const shown = $derived(stateOfDestination(status))
+  const mayHaveWaiting = $derived(!!status.waiting || status.waitingUnknown)
   const skips = $derived(Object.entries(status.skipped ?? {}).sort((a, b) => b[1] - a[1]))
   const sum = (counts = {} as Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0)
 
@@ -90,7 +91,7 @@
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
         history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries. To stop
         sending but keep those results, select Pause instead.
-        {#if status.deferred}Messages that wait for the channel’s hours are dropped too.{/if}
+        {#if mayHaveWaiting}Messages that wait for the sending hours are dropped too.{/if}
       </DeleteResource>
     </div>
   {/if}
@@ -105,9 +106,7 @@
 {:else if asking === 'skip'}
   <Dialog title="Skip the entries up to now?" verb="Skip and resume" danger {submit} {close}>
     <p>
-      This drops {count(status.pending, 'pending transition')}{status.deferred
-        ? ', and any that wait for the channel’s hours'
-        : ''}. Later entries are sent.
+      This drops {count(status.pending, 'pending transition')}. Later entries are sent.
     </p>
   </Dialog>
 {:else if asking === 'discard'}
@@ -140,6 +139,12 @@
       <dt>pending</dt>
       <dd class="figure">{status.noConsumer ? 'Unknown' : number(status.pending)}</dd>
     </div>
+    {#if mayHaveWaiting}
+      <div>
+        <dt>waiting for the sending hours</dt>
+        <dd class="figure" data-testid="awaiting-hours">{status.waiting ? number(status.waiting) : 'Unknown'}</dd>
+      </div>
+    {/if}
     <div>
       <dt>lag</dt>
       <dd class="figure">{status.noConsumer ? 'Unknown' : span(status.lagSeconds * 1000)}</dd>
@@ -202,7 +207,7 @@
             {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
               ? `, ${number(redriven.untried)} left${redriven.running ? `, of which workers are still handling ${number(redriven.running)}` : ': redrive again'}`
               : ''}. {sentence(redriven.lastError)}
-            {#if redriven.deferred}Waiting for the channel’s hours: {number(redriven.deferred)}.{/if}
+            {#if redriven.deferred}Waiting for the sending hours: {number(redriven.deferred)}.{/if}
           </p>
         {/if}
         {#if status.lastError && status.lastErrorAt}

@@ -1,7 +1,6 @@
 <script lang="ts">
   import { live } from '../live.svelte'
   import { span } from '../rule/sentence'
-  import { hoursText } from '../timing/hours'
   import { count } from '../words'
   import type { Channel } from './channel'
   import { presetName } from './words'
@@ -15,4 +14,3 @@
 {#if consent === 'none'}even if they have opted out.{:else}if the consent <code>{consent}</code> is granted.{/if}
 {#if exclude}Leaves out {live.nameOf(exclude)}.{/if}
 {#if limit}At most {count(limit.count, 'message')} per person in {span(limit.within)}, over all campaigns.{/if}
-{#if channel.send_during}Sends only {hoursText(channel.send_during)}.{/if}

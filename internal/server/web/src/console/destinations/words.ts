@@ -105,6 +105,7 @@ const skips: Record<string, string> = {
   no_consent: 'Has not agreed to these messages, or has opted out',
   excluded: 'On the channel’s “Never send to” list',
   limit_reached: 'Already had as many messages as the channel allows',
+  duplicate_address: 'Another ID with the same address came first',
   unregistered: 'The app was uninstalled, or its token has expired',
 }
 
@@ -119,11 +120,12 @@ export function skipReason(reason: string, scope?: string): string {
 export const skipOf = ({ reason = '', ownerless }: Schemas['DestinationDelivery']): string =>
   ownerless ? 'Had no owner to send to, for example because it was created before the launch' : skipReason(reason)
 
-/** Explains an outcome. The end of quiet hours is on the recipient's clock. */
+/** Explains an outcome. The start of the sending hours is on the recipient's clock. */
 export function reasonOf(delivery: Schemas['DestinationDelivery']): string {
   const { outcome, reason = '', dueAt, zone } = delivery
   if (outcome === 'skipped') return skipOf(delivery)
-  if (reason === 'quiet_hours' && dueAt) return `Quiet hours: waits until ${instantText(Date.parse(dueAt), zone)}`
+  if (reason === 'quiet_hours' && dueAt)
+    return `Outside the sending hours: waits until ${instantText(Date.parse(dueAt), zone)}`
   return quoted(reason)
 }
 

@@ -30,7 +30,7 @@
   {/if}
   {#if slot.key === 'time'}
     <p class="quiet">
-      Members exit when these hours end. To keep messages out of the night, add the setting “entry hours” instead.
+      Members exit when these hours end. To keep messages out of the night, add the setting “sending hours” instead.
     </p>
   {:else}
     <NeedsLevel />

@@ -107,7 +107,7 @@ export function carriedValue(name: string, kind: string): unknown {
 
 export const settingChips = (scope: string): [text: string, key: string, value: unknown][] => [
   ['start and end dates', 'schedule', { tz: localZone() }],
-  ['entry hours', 'enter_during', { ...daytime(), tz: zoneFor(scope) }],
+  ['sending hours', 'enter_during', { ...daytime(), tz: zoneFor(scope) }],
   ['delay entry', 'hold_for', '10s'],
   ['delay exit', 'linger', '30s'],
   ['frequency cap', 'max_entries', { count: 1, per: 'day' }],

@@ -16,11 +16,7 @@
   import ZonePicker from './ZonePicker.svelte'
 
   /** A range of hours, the weekdays and their zone. A change replaces only its own key. */
-  let {
-    value = $bindable(),
-    label = 'Hours',
-    personal = true,
-  }: { value: Hours; label?: string; personal?: boolean } = $props()
+  let { value = $bindable(), personal = true }: { value: Hours; personal?: boolean } = $props()
 
   const ranges = $derived(rangesOf(openHours(value.hour) ?? []))
   const days = $derived(openDays(value))
@@ -44,7 +40,7 @@
 </script>
 
 <fieldset class="timing">
-  <legend>{label}</legend>
+  <legend>Hours</legend>
   {#if ranges.length === 1}
     <SelectField label="From" options={options(0)} bind:value={() => String(from), (to) => setFrom(Number(to))} />
     <SelectField label="Until" options={options(1)} bind:value={() => String(until), (to) => setUntil(Number(to))} />

@@ -48,6 +48,9 @@ func (l Level) SparesWaitsForHours() bool { return l >= 24 }
 // HasDatedRollouts reports whether a rollout with a schedule has its flag before a key's first event.
 func (l Level) HasDatedRollouts() bool { return l >= 24 }
 
+// HasListSum reports whether the expressions of a definition or a destination may call a list's sum().
+func (l Level) HasListSum() bool { return l >= 24 }
+
 // HasModels reports whether an installation may have models, the shared tables that rules read.
 func (l Level) HasModels() bool { return l >= 24 }
 
@@ -81,6 +84,7 @@ func (l Level) Pending() []string {
 	add(l.KeepsPageZones(), "A page's timezone counts while a server's is null or empty. A zone that was erased returns with the user's next identify call.")
 	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
 	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
+	add(l.HasListSum(), "Formulas can add the numbers of a list with sum().")
 	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
 	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
 		"For personal content, such as a family's coupons, use an audience that follows the announced one.")

@@ -40,7 +40,7 @@ func (r *listReader) means(x *value, now int64) bool {
 
 func (r *listReader) observe(x *value, written, meant bool, _ int64) {
 	r.hasLists = r.hasLists || x.kind == listValue
-	if written != meant {
+	if written != meant && r.kind != textlist.Quoted { // that type also splits plain texts
 		r.kind = textlist.TypeOf(x.text)
 	}
 }
@@ -49,6 +49,6 @@ func (r *listReader) advise(m *misreading) bool {
 	m.markable = false
 	m.advice = "send a list instead of one text"
 	m.details = append(m.details, fmt.Sprintf("a sync splits the column with --column-type %s=%s, or types: {%[1]s: %[2]s}", r.c.field, r.kind))
-	m.details = append(m.details, textlist.UpgradeCaveat)
+	m.details = append(m.details, textlist.FormulaCaveat, textlist.UpgradeCaveat(r.kind))
 	return !r.hasLists
 }

@@ -20,7 +20,13 @@ func schemaSync() schema {
 		"encoding":   text("The files' text encoding. Default: detected."),
 		"sheet":      text("The worksheet of an .xlsx file. Default: the first visible one."),
 	}
-	list := schema{"type": "object", "required": []string{"key"}, "additionalProperties": false, "properties": table}
+	newest := schema{
+		"rows": schema{"type": "integer", "minimum": 1, "description": "How many rows each user keeps."},
+		"by":   text("A synced column of the list, with a date or a whole number."),
+	}
+	listFields := maps.Clone(table)
+	listFields["newest"] = schema{"type": "object", "required": []string{"rows", "by"}, "additionalProperties": false, "properties": newest}
+	list := schema{"type": "object", "required": []string{"key"}, "additionalProperties": false, "properties": listFields}
 	fields := schema{
 		"sync":         schema{"type": "string", "pattern": `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`, "description": "The sync's name."},
 		"description":  text("For people; it has no effect."),

@@ -51,6 +51,10 @@ func (l Level) HasDatedRollouts() bool { return l >= 24 }
 // HasListSum reports whether the expressions of a definition or a destination may call a list's sum().
 func (l Level) HasListSum() bool { return l >= 24 }
 
+// HasSourceOptions reports whether a stored sync may keep a list's newest rows, and declare the column types for
+// local times and quoted lists.
+func (l Level) HasSourceOptions() bool { return l >= 24 }
+
 // HasModels reports whether an installation may have models, the shared tables that rules read.
 func (l Level) HasModels() bool { return l >= 24 }
 
@@ -85,6 +89,7 @@ func (l Level) Pending() []string {
 	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
 	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
 	add(l.HasListSum(), "Formulas can add the numbers of a list with sum().")
+	add(l.HasSourceOptions(), "A stored sync can keep a list's newest rows, and read local times and quoted lists.")
 	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
 	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
 		"For personal content, such as a family's coupons, use an audience that follows the announced one.")

@@ -55,7 +55,7 @@ func (u *traitUse) misread(column string, texts []string) string {
 			return fmt.Sprintf("column %q has %q, which conditions read as neither true nor false: correct the value, or declare the column's type as boolean", column, text)
 		case u.list && textlist.TypeOf(text) != "" && !slices.ContainsFunc(u.texts, hasSeparator):
 			return fmt.Sprintf("column %q has %q, which conditions read as one item: split it with --column-type %s=%s, or types: {%[3]s: %[4]s}; %[5]s",
-				column, text, strings.ReplaceAll(column, " ", "_"), textlist.TypeOf(text), textlist.UpgradeCaveat)
+				column, text, strings.ReplaceAll(column, " ", "_"), textlist.TypeOf(text), textlist.UpgradeCaveat(textlist.TypeOf(text)))
 		}
 	}
 	return ""

@@ -68,7 +68,7 @@ func (uc *userCache) activateNew(e *entry, in SnapshotRead) {
 	if uc.m.editor.awaitIndexes(in) {
 		return
 	}
-	if e.wasErased {
+	if e.wasErased && e.erasure == nil { // another erasure restarts the key at its own revision
 		uc.dropLoneChanges(e)
 	}
 	empty := &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never}

@@ -7,6 +7,25 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
+func TestSecondErasureKeepsTheChangesAfterIt(t *testing.T) {
+	t.Parallel()
+	const key = "u"
+	m := New(Config{Partitions: 1})
+	m.editor.active = ruleSetOf(t, 1, "")
+	m.ruleSets.byRevision[0], m.ruleSets.byRevision[1] = ruleSetOf(t, 0, ""), m.editor.active
+	m.cache.addErasing(&erasure{key: key, phase: deleting})
+	e := m.cache.entries[key]
+	m.cache.hold(e, heldInput{isQuery: true})
+	m.eraser.onErased(Erased{Key: key})
+
+	m.eraser.resume(e, &erasure{key: key, at: logPos{seq: 5}})
+	m.cache.deliver(key, rules.Input{Kind: rules.RulesInput, Seq: 6, Rules: m.editor.active}, &flight{})
+	m.cache.onSnapshotRead(SnapshotRead{Key: key})
+	if len(e.held) != 1 {
+		t.Errorf("got %d held inputs, want the change", len(e.held))
+	}
+}
+
 // A step gives a key a snapshot, whose subject would keep the erased id.
 func TestErasedKeyRestartsOnlyForItsOwnInput(t *testing.T) {
 	t.Parallel()

@@ -35,7 +35,7 @@ func hasMarks(text string) bool {
 	members, bracket := parseList(text)
 	for _, m := range members {
 		isPair := strings.Contains(m.text, `':`) || strings.Contains(m.text, `":`)
-		if !m.quoted && (isPair || strings.ContainsAny(m.text, ";|")) {
+		if isPair || (!m.quoted && strings.ContainsAny(m.text, ";|")) {
 			return false
 		}
 	}

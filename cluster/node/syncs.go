@@ -124,8 +124,8 @@ func (s *services) refusedQuery() api.Query {
 // columnsQuery compares the columns of a sync with the definitions.
 func (s *services) columnsQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: syncs.SubjectColumns}, func(ctx context.Context, r *syncs.Columns) (*syncs.Columns, error) {
-		warning, err := syncs.CompareColumns(ctx, s.node.Control(), r)
-		return &syncs.Columns{Warning: warning}, err
+		compared, err := syncs.CompareColumns(ctx, s.node.Control(), r)
+		return &compared, err
 	})
 }
 

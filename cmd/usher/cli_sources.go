@@ -74,7 +74,7 @@ type fileFlags struct {
 
 func (o *fileFlags) addFileFlags(f *pflag.FlagSet) {
 	f.StringToStringVar(&o.Types, "column-type", nil,
-		"read a column as a type, given as `COLUMN=TYPE`: text, trimmed, nullable, escaped, number, decimal-comma, boolean, date-mdy, date-dmy, json, list, list-semicolon or list-pipe")
+		"read a column as a type, given as `COLUMN=TYPE`: text, trimmed, nullable, escaped, number, decimal-comma, boolean, date-mdy, date-dmy, local-time, local-mdy, local-dmy, json, list, list-semicolon, list-pipe or list-quoted")
 	f.Lookup("column-type").DefValue = ""
 	f.StringVar(&o.Format, "format", "", "file `FORMAT`: csv, tsv, jsonl, json, parquet or xlsx (default: detected)")
 	f.StringVar(&o.Encoding, "encoding", "", "text `ENCODING`, such as windows-1250 or shift_jis (default: detected)")

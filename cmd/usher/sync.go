@@ -59,6 +59,7 @@ Each of those becomes one trait with a list of objects.
   columns: [plan, mrr, {seats: seat_count}]    # renames column seat_count
   lists:
     tickets: {table: tickets, key: customer_id, columns: [status, priority]}
+    orders: {table: orders, key: customer_id, newest: {rows: 50, by: placed_at}}
   removed: unset               # for a user whose row is gone; default: keep
   every: 5m
   state_name: crm              # optional, as --state-name

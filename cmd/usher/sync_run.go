@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	table "github.com/usher-audiences/usher/internal/source"
@@ -58,14 +59,19 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 	var columns syncs.Columns
 	result, err := s.Run(ctx, to, traitsync.Options{
 		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,
-		OnTexts: columns.AddTexts,
+		OnTexts: columns.AddTexts, OnSuggestion: columns.Suggested.Add,
 		OnTraits: func(entity string, paths []string) {
 			columns.Entity, columns.Paths = entity, paths
-			switch compared, err := s.compareColumns(ctx, &columns); {
-			case err != nil:
+			compared, err := s.compareColumns(ctx, &columns)
+			if err != nil {
 				say("note: no node compared the columns with the definitions, which must spell them exactly alike")
-			case compared.Warning != "":
+				return
+			}
+			if compared.Warning != "" {
 				say("warning: " + compared.Warning)
+			}
+			for _, note := range compared.Notes {
+				say("note: " + note)
 			}
 		},
 		Bad: func(err error) {
@@ -102,6 +108,11 @@ func (s *syncJob) compareColumns(ctx context.Context, request *syncs.Columns) (*
 	if err := natsconf.Check(ctx, nc); err != nil { // older files would leave the request unanswered
 		return nil, err
 	}
+	compared, err := node.Ask[syncs.Columns](ctx, nc, syncs.SubjectColumns, request, syncs.EntityTimeout)
+	if err == nil || node.ErrorCode(err) != api.CodeUnknownField {
+		return compared, err
+	}
+	request.Suggested = nil // the node is of an older release
 	return node.Ask[syncs.Columns](ctx, nc, syncs.SubjectColumns, request, syncs.EntityTimeout)
 }
 

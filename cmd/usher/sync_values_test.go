@@ -22,3 +22,30 @@ func TestSyncWarnsOfValuesAndAddressesThatNothingReads(t *testing.T) {
 	}
 	in.steps(t, step{words("schedules preview crm"), exitOK, warning}, step{words("schedules run crm"), exitOK, warning})
 }
+
+func TestSyncAdvisesTypesForLocalTimesAndQuotedLists(t *testing.T) {
+	t.Parallel()
+	path := write(t, "a.csv", "id;visit;tags\na;1/31/2027 9:30;{vip,new}\n")
+	in := serveForTest(t, "--sync-directory", "exports="+filepath.Dir(path))
+	in.steps(t, step{words("apply " + write(t, "a.yaml", `
+- {audience: soon, when: {trait: visit, within_next: 2h, tz: America/Phoenix}}
+- {audience: vip, when: {trait: tags, includes: vip}}
+- {model: show, id: show_id}
+- {audience: booked, when: {model: show, id: {trait: show_id}, where: {visit: {within_next: 2h, tz: America/Phoenix}}}}
+- {sync: shows, model: show, directory: exports, path: a.csv, key: id, types: {visit: date-mdy, tags: list}}
+- {sync: crm, directory: exports, path: a.csv, key: id, types: {visit: date-mdy, tags: list}}`)), exitOK, ``})
+	const (
+		advice = `(?s)tags: list-quoted.*if these are local times, not UTC, declare --column-type visit=local-mdy`
+		values = `"tags":\["vip","new"\],"visit":"2027-01-31T09:30:00"`
+	)
+	advised := write(t, "b.yaml", "{sync: shows, model: show, directory: exports, path: a.csv, key: id, "+
+		"types: {visit: local-mdy, tags: list-quoted}}")
+	sync := "sync --state " + t.TempDir() + " " + path + " --key id --column-type visit=date-mdy,tags=list"
+	in.steps(t,
+		step{words(sync + " --dry-run"), exitOK, advice},
+		step{words("schedules preview crm"), exitOK, advice},
+		step{words("schedules run crm"), exitOK, `tags: list-quoted`},
+		step{words("schedules preview shows"), exitOK, advice},
+		step{words("schedules preview " + advised), exitOK, values},
+	)
+}

@@ -46,6 +46,7 @@ func (f bigQueryField) columns() []ResultColumn {
 	columns := make([]ResultColumn, len(f.Fields))
 	for i, field := range f.Fields {
 		columns[i] = ResultColumn{Name: field.Name, Format: field.format(), Float: strings.HasPrefix(field.Type, "FLOAT")}
+		columns[i].Zoneless = field.Type == "DATETIME"
 	}
 	return columns
 }

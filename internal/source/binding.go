@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/internal/source/textsample"
@@ -31,9 +32,10 @@ type binding struct {
 // column is one member of the rows' objects.
 type column struct {
 	check
-	name  string // in the object
 	kind  string // the declared type, or ""
 	texts []string
+	// doubted is set once a value has shown that another type may fit better than the declared one.
+	doubted bool
 }
 
 func newBinding(t Table) *binding {
@@ -85,7 +87,7 @@ func (b *binding) column(name []byte, row *Row) *column {
 	if c := b.byName[string(name)]; c != nil {
 		return c
 	}
-	t, c := &b.table, &column{name: string(name)}
+	t, c := &b.table, &column{check: check{name: string(name)}}
 	own, among := c.name, b.selected
 	if i := slices.IndexFunc(t.Columns, func(selected Column) bool { return selected.As == c.name }); i >= 0 {
 		own = t.Columns[i].Name
@@ -93,7 +95,7 @@ func (b *binding) column(name []byte, row *Row) *column {
 		among = memberNames(row.Object)
 	}
 	c.kind = t.typeAmong(among, own)
-	c.check = check{column: own, done: c.kind != "", exact: row.unescaped, dated: namesDate(own)}
+	c.check = check{name: c.name, column: own, done: c.kind != "", exact: row.unescaped, dated: namesDate(own)}
 	if t.events != nil {
 		c.done = c.done || naming.Plain(own) == naming.Plain(cmp.Or(t.UserColumn, "userId")) // it is checked as a key
 		c.parsed = holdsObject.MatchString(own)
@@ -134,11 +136,34 @@ func (b *binding) convert(row *Row) ([]byte, error) {
 		c := b.column(name, row)
 		var ok bool
 		b.buffer, ok = convertValue(append(jsonvalue.AppendText(b.buffer, name), ':'), value, c.kind)
+		if !c.doubted {
+			c.doubted = b.doubtType(c, row.Place, value)
+		}
 		if !ok {
 			return nil, fmt.Errorf("column %s: %.60s is not of type %s", name, value, c.kind)
 		}
 	}
 	return append(b.buffer, '}'), nil
+}
+
+// doubtType reports a value that its declared type may have misread. The buffer ends in the converted value.
+func (b *binding) doubtType(c *column, at Place, value jsontext.Value) bool {
+	named := Column{Name: c.column, As: c.name}
+	switch c.kind {
+	case typeDateMDY, typeDateDMY:
+		if endsInUTC(b.buffer) && !endsInUTC(value) {
+			b.table.suggest(named, localTypeFor(c.kind))
+			return true
+		}
+	case "list":
+		if text := string(jsonvalue.Unquoted(value)); value.Kind() == '"' && isQuotedList(text) {
+			b.table.suggest(named, textlist.Quoted)
+			b.table.warnAt(at, "column "+c.column, "column %s: the type list does not remove the quotes or brackets of %q: "+
+				"declare --column-type %s=%s, unless your rules expect them", c.column, clip(text), flagName(c.column), textlist.Quoted)
+			return true
+		}
+	}
+	return false
 }
 
 // inspect warns of a row's values that may be misread.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 	"golang.org/x/text/width"
 
+	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -20,6 +21,7 @@ import (
 // the author of the file meant them. Reading those would be a guess, so it warns.
 type check struct {
 	column string
+	name   string // in the rows' objects
 	done   bool
 	parsed bool   // JSON text in the column is read anyway
 	exact  bool   // the cells are unescaped already
@@ -153,9 +155,15 @@ func (c *check) doubt(text string) (what, remedy string) {
 		if !c.exact && isEscaped(text) {
 			return "escaped for a spreadsheet", typeEscaped
 		}
-	case first == '[' || first == '{':
-		if !c.parsed && jsontext.Value(text).IsValid() {
+	case first == '[' || first == '{' || first == '"':
+		if text == "{}" && !c.parsed {
+			return "a list or an object", typeJSON + " or, beside lists like {a,b}, " + textlist.Quoted
+		}
+		if first != '"' && !c.parsed && jsontext.Value(text).IsValid() {
 			return "a list or an object", typeJSON
+		}
+		if isQuotedList(text) && (otherList.MatchString(text) || len(textlist.Split(text, textlist.Quoted)) > 1) {
+			return "a list", textlist.Quoted
 		}
 		if otherList.MatchString(text) {
 			return "a list or an object, write it as JSON", ""
@@ -166,6 +174,11 @@ func (c *check) doubt(text string) (what, remedy string) {
 		return localForm(text)
 	}
 	return "", ""
+}
+
+// isQuotedList reports whether a text has the quotes or brackets of a list. [new] is more likely one tag.
+func isQuotedList(text string) bool {
+	return strings.ContainsAny(text, `,"'{`) && textlist.TypeOf(text) == textlist.Quoted
 }
 
 // isDecomposed reports whether a text has, say, u and a combining diaeresis where keyboards write ü.
@@ -288,6 +301,10 @@ func (c *check) warn(t *Table, at Place, text, what, remedy string) {
 	advice := ", " + declaration(c.column, remedy)
 	if remedy == "" {
 		advice = "; to keep it, declare --column-type " + flagName(c.column) + "=" + typeText
+	}
+	if remedy == textlist.Quoted {
+		advice += "; " + textlist.FormulaCaveat
+		t.suggest(Column{Name: c.column, As: c.name}, remedy)
 	}
 	t.warnAt(at, "column "+c.column, "column %s: %q is read as text as it stands; if it is %s%s", c.column, clip(text), what, advice)
 }

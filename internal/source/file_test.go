@@ -206,7 +206,7 @@ func TestWarningsWithoutType(t *testing.T) {
 	for text, want := range map[string]string{
 		"id;x\nu;31-JAN-27": "write it like", "id;x\nu;2027-01-31 09:30:00 PST": "write it like", "id;x\nu;Sun, 31 Jan 2027 09:30:00 GMT": "write it like",
 		"id;x\nu;Mu\u0308nchen": "(NFC)", "id;x\nu;２０２７年１月３１日": "write it like",
-		"id;x\nu;1.5 kg": "without the unit", "id;x\nu;['a', 'b']": "as JSON", "id;x\nu;{a,b}": "as JSON", "ID;PLAN;SEAT COUNT\nu;pro;1": "--columns plan,seat_count ",
+		"id;x\nu;1.5 kg": "without the unit", "id;x\nu;{'a': 'b'}": "as JSON", "ID;PLAN;SEAT COUNT\nu;pro;1": "--columns plan,seat_count ",
 	} {
 		if _, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.csv", []byte(text)), Key: "id"}); !strings.Contains(warnings, want) {
 			t.Errorf("%q: warnings %q, want %q", text, warnings, want)

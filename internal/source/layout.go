@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,11 +20,22 @@ type Layout struct {
 	buffer []byte
 	// ofModel is [Table.OfModel].
 	ofModel bool
+	table   *Table
+	times   []timeColumn // by column
+}
+
+// timeColumn says how a wanted column's times are written.
+type timeColumn struct {
+	Column
+	kind      string // the declared type, or ""
+	zoneless  bool
+	suggested bool
 }
 
 // NewLayout finds the key and the wanted columns among those that the source has.
 func NewLayout(t Table, columns []string) (Layout, error) {
 	l := Layout{Key: naming.Index(columns, t.Key), labels: make([][]byte, len(columns)), ofModel: t.OfModel}
+	l.table, l.times = &t, make([]timeColumn, len(columns))
 	if l.Key < 0 && t.Key != "" {
 		return l, missing(t.Key, columns)
 	}
@@ -44,6 +56,7 @@ func NewLayout(t Table, columns []string) (Layout, error) {
 			return l, fmt.Errorf("column %q appears twice", c.Name)
 		}
 		l.labels[i] = append(jsonvalue.AppendText(nil, []byte(c.As)), ':')
+		l.times[i] = timeColumn{Column: c, kind: t.typeAmong(columns, columns[i])}
 		l.Names = append(l.Names, c.As)
 	}
 	for i, name := range columns {
@@ -60,6 +73,27 @@ func missing(name string, columns []string) error {
 
 // Reads reports whether a column is the key or is wanted.
 func (l *Layout) Reads(column int) bool { return column == l.Key || l.labels[column] != nil }
+
+// SetZoneless says whether the source has no zone for a column's times, which the reader writes as UTC.
+// It applies to the following rows.
+func (l *Layout) SetZoneless(column int, zoneless bool) { l.times[column].zoneless = zoneless }
+
+// utcSuffix ends the JSON of a time in UTC.
+const utcSuffix = `Z"`
+
+func endsInUTC(value []byte) bool { return bytes.HasSuffix(value, []byte(utcSuffix)) }
+
+// localize takes an object that ends in such a time, and removes the zone if the column has a local type.
+func (l *Layout) localize(object []byte, c *timeColumn) []byte {
+	if IsLocalType(c.kind) {
+		return append(object[:len(object)-len(utcSuffix)], '"')
+	}
+	if !c.suggested {
+		c.suggested = true
+		l.table.suggest(c.Column, localTypeFor(c.kind))
+	}
+	return object
+}
 
 // Row builds a row, calling value for each selected column.
 func (l *Layout) Row(key []byte, value func(to []byte, column int) []byte) Row {
@@ -79,6 +113,9 @@ func (l *Layout) Row(key []byte, value func(to []byte, column int) []byte) Row {
 			b = append(b, ',')
 		}
 		b = value(append(b, label...), i)
+		if l.times[i].zoneless && endsInUTC(b) {
+			b = l.localize(b, &l.times[i])
+		}
 	}
 	b = append(b, '}')
 	l.buffer = b

@@ -42,6 +42,9 @@ type Table struct {
 	Warn func(message string)
 	// OnTexts, if set beside Warn, receives a sample of each column that has text, after the last row.
 	OnTexts func(column string, texts []string)
+	// OnSuggestion, if set, receives a type that a column may need, depending on the rules that read it. name is the
+	// column's in the rows, and column its name in a declaration.
+	OnSuggestion func(name, column, kind string)
 	// Stdin is read when From is "-". If it is nil, that source is refused.
 	Stdin io.Reader
 	// Env looks up credentials that From does not contain. If it is nil, none are used.
@@ -80,6 +83,14 @@ func (t *Table) warnAt(at Place, subject, format string, args ...any) {
 	if t.Warn != nil && !t.warned[subject] {
 		t.warned[subject] = true
 		t.Warn(at.In(t) + ": " + fmt.Sprintf(format, args...))
+	}
+}
+
+// suggest reports a type once for each column.
+func (t *Table) suggest(c Column, kind string) {
+	if subject := "type of " + c.As; t.OnSuggestion != nil && kind != "" && !t.warned[subject] {
+		t.warned[subject] = true
+		t.OnSuggestion(c.As, flagName(c.Name), kind)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -29,11 +28,15 @@ const (
 	typeBoolean      = "boolean"
 	typeDateMDY      = "date-mdy"
 	typeDateDMY      = "date-dmy"
+	typeLocalTime    = "local-time"
+	typeLocalMDY     = "local-mdy"
+	typeLocalDMY     = "local-dmy"
 	typeJSON         = "json"
 )
 
 func (t Table) checkTypes() error {
 	known := []string{typeText, typeTrimmed, typeNullable, typeEscaped, typeNumber, typeDecimalComma, typeBoolean, typeDateMDY, typeDateDMY, typeJSON}
+	known = append(known, typeLocalTime, typeLocalMDY, typeLocalDMY)
 	known = append(known, textlist.Types()...)
 	if id := cmp.Or(t.Key, t.UserColumn); textlist.IsType(t.typeOf(id)) {
 		return fmt.Errorf("column %s holds the key, so it cannot be a list", id)
@@ -103,6 +106,8 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 		return strconv.AppendBool(to, truth), ok
 	case typeDateMDY, typeDateDMY:
 		return appendDate(to, narrow(text), kind == typeDateDMY)
+	case typeLocalTime, typeLocalMDY, typeLocalDMY:
+		return appendLocal(to, narrow(text), kind)
 	case typeJSON:
 		return jsonvalue.AppendJSON(to, []byte(text)), jsontext.Value(text).IsValid()
 	default:
@@ -112,6 +117,9 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 
 // appendItems appends a text's items as a list. A JSON list stays as it is, and a JSON object does not fit.
 func appendItems(to []byte, text, kind string) ([]byte, bool) {
+	if kind == textlist.Quoted && text == "{}" { // PostgreSQL's empty array
+		return append(to, "[]"...), true
+	}
 	if value := jsontext.Value(text); (value.Kind() == '[' || value.Kind() == '{') && value.IsValid() {
 		return jsonvalue.AppendJSON(to, value), value.Kind() == '['
 	}
@@ -223,30 +231,4 @@ func parseDigits(text string, decimalComma bool) (string, bool) {
 		whole = "-" + whole
 	}
 	return whole, true
-}
-
-// appendDate appends a date, or a date and time in UTC, in ISO form. Two-digit years
-// are refused: their century would be a guess.
-func appendDate(to []byte, text string, dayFirst bool) ([]byte, bool) {
-	if _, err := time.Parse(time.RFC3339, text); err == nil {
-		return jsonvalue.AppendText(to, []byte(text)), true
-	}
-	numeric := "1/2/2006"
-	if dayFirst {
-		numeric = "2/1/2006"
-	}
-	text = strings.ReplaceAll(text, ",", "")
-	first, rest, _ := strings.Cut(text, " ")
-	text = strings.TrimSpace(strings.NewReplacer(".", "/", "-", "/").Replace(first) + " " + rest)
-	for _, day := range []string{numeric, "2006/1/2", "2/Jan/2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006"} {
-		if at, err := time.Parse(day, text); err == nil {
-			return jsonvalue.AppendText(to, []byte(at.Format(time.DateOnly))), true
-		}
-		for _, clock := range []string{" 15:04:05", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
-			if at, err := time.Parse(day+clock, text); err == nil {
-				return jsonvalue.AppendTime(to, at), true
-			}
-		}
-	}
-	return to, false
 }

@@ -141,6 +141,8 @@ type ResultColumn struct {
 	Name   string
 	Format cellFormat
 	Float  bool
+	// Zoneless is for [Layout.SetZoneless].
+	Zoneless bool
 }
 
 // ResultRows converts the rows of a query's result and counts them.
@@ -162,6 +164,9 @@ func NewResultRows(t Table, columns []ResultColumn, each func(Row) error) (*Resu
 		names[i] = c.Name
 	}
 	l, err := NewLayout(t, names)
+	for i, c := range columns {
+		l.SetZoneless(i, c.Zoneless)
+	}
 	return &ResultRows{Layout: l, columns: columns, each: each}, err
 }
 

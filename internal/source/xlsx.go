@@ -332,6 +332,7 @@ type sheetRow struct {
 	number  int
 	text    []string
 	literal []bool
+	serials []int // the columns whose text is made from a number, as a time is
 	faults  []cellFault
 }
 
@@ -354,6 +355,9 @@ func (w *workbook) row(cells []cell) (r sheetRow, err error) {
 		text, literal, err := w.value(c)
 		if err != nil {
 			return r, err
+		}
+		if !literal && text != "" && (c.Type == "" || c.Type == "n") {
+			r.serials = append(r.serials, len(r.text))
 		}
 		if problem := w.fault(c); problem != "" {
 			r.faults = append(r.faults, cellFault{len(r.text), c.Ref, problem})
@@ -395,6 +399,9 @@ func (s *sheetReader) add(r sheetRow) error {
 	}
 	if key := s.grid.user; key >= 0 && key < len(r.literal) && r.literal[key] && len(record[key]) > 15 {
 		return s.each(Row{Bad: fmt.Errorf("the key %s is a number of more than 15 digits, which a spreadsheet rounds", record[key])})
+	}
+	for column := range width {
+		s.grid.SetZoneless(column, slices.Contains(r.serials, column))
 	}
 	return s.grid.add(record, r.literal[:min(width, len(r.literal))])
 }

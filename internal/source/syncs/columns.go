@@ -25,6 +25,10 @@ type Columns struct {
 	Paths   []string            `json:"paths,omitempty"`   // of the traits that the sync sets
 	Texts   map[string][]string `json:"texts,omitempty"`   // by path
 	Warning string              `json:"warning,omitempty"` // set in the response
+	// Suggested is refused by a node of 0.9.0 or older.
+	Suggested Suggestions `json:"suggested,omitempty"`
+	// Notes are set in the response. Unlike a warning, a note may concern a correct sync, so doctor shows none.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // AddTexts notes the texts of a path.
@@ -35,19 +39,20 @@ func (c *Columns) AddTexts(path string, texts []string) {
 	c.Texts[path] = texts
 }
 
-// CompareColumns returns a warning about the columns that an installation reads under another spelling, or whose
-// values it cannot read, or "".
-func CompareColumns(ctx context.Context, svc *control.Service, columns *Columns) (string, error) {
+// CompareColumns responds with the columns that an installation reads under another spelling, or whose
+// values it may misread.
+func CompareColumns(ctx context.Context, svc *control.Service, columns *Columns) (Columns, error) {
 	uses, err := traitsRead(ctx, svc, columns.Entity)
 	if err != nil {
-		return "", err
+		return Columns{}, err
 	}
-	warnings := misreadValues(uses, columns.Texts)
+	warnings := misreadValues(uses, columns)
 	if pairs := misspelled(uses, columns.Paths); pairs != nil {
 		const remedy = ", which the installation reads: rename the column, or select it with the trait's spelling in --columns or columns"
 		warnings = slices.Insert(warnings, 0, clip(strings.Join(pairs, ", and "))+remedy)
 	}
-	return strings.Join(warnings[:min(len(warnings), warningsMax)], "; "), nil
+	warning := strings.Join(warnings[:min(len(warnings), warningsMax)], "; ")
+	return Columns{Warning: warning, Notes: uses.notes(columns.Suggested)}, nil
 }
 
 // warningsMax bounds the parts of a warning, which a stored sync keeps with its last run.
@@ -78,7 +83,17 @@ func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitU
 	if err != nil {
 		return nil, err
 	}
+	uses := usesIn(definitions, scope)
+	if scope != "" {
+		return uses, nil
+	}
+	return uses, uses.addAddresses(ctx, svc)
+}
+
+// usesIn returns the traits that a scope's definitions read.
+func usesIn(definitions []*audience.Definition, scope string) traitUses {
 	uses := make(traitUses)
+	attributes := attributesOf(definitions, scope)
 	for _, d := range definitions {
 		if d.Scope != scope {
 			continue
@@ -92,13 +107,11 @@ func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitU
 				for _, read := range audience.TraitsRead(c) {
 					uses.addComparison("", &read.Comparison)
 				}
+				uses.addIndirect(d, c, attributes)
 			})
 		}
 	}
-	if scope != "" {
-		return uses, nil
-	}
-	return uses, uses.addAddresses(ctx, svc)
+	return uses
 }
 
 func (u traitUses) addAddresses(ctx context.Context, svc *control.Service) error {
@@ -157,6 +170,7 @@ func (u traitUses) addComparison(prefix string, c *audience.Comparison) {
 			}
 		} else if !op.Op.TestsPresence() {
 			use.compared(op.Operand)
+			use.zoned = use.zoned || hasZone(op)
 			use.list = use.list || textlist.IsExpected(c.Path, string(op.Op))
 		}
 	}

@@ -21,7 +21,7 @@ func TestListTypeIsRecommended(t *testing.T) {
 	} {
 		uses := make(traitUses)
 		uses.addComparison("", &audience.Comparison{Path: "v", Operators: []audience.Operator{{Op: c.op, Operand: c.operand}}})
-		got := strings.Join(misreadValues(uses, map[string][]string{"v": {c.cell}}), "")
+		got := strings.Join(misreadValues(uses, &Columns{Texts: map[string][]string{"v": {c.cell}}}), "")
 		if strings.Contains(got, "--column-type v=list") != c.want {
 			t.Errorf("%s %q on %q: got %q, want the advice: %v", c.op, c.operand, c.cell, got, c.want)
 		}

@@ -51,6 +51,8 @@ type Job struct {
 	OnTraits func(entity string, paths []string)
 	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.
 	OnTexts func(path string, texts []string)
+	// OnSuggestion, if set, receives a type that a path's column may need, before OnTraits.
+	OnSuggestion func(path, column, kind string)
 }
 
 // RunError is a failure with a known cause.

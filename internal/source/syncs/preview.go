@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -47,6 +48,8 @@ type Preview struct {
 	// Model is the model that the rows are for, and Source what they show of its columns.
 	Model  string              `json:"-"`
 	Source modelcolumns.Source `json:"-"`
+	// Suggested are the types that these rows may need.
+	Suggested Suggestions `json:"-"`
 }
 
 // PreviewRow is one row as it would be synced.
@@ -80,16 +83,10 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		preview, err = s.config.Engine.Preview(ctx, text, cmp.Or(r.Limit, previewRows))
 	}()
 	if err == nil && preview.Model != "" {
-		warnings, err := CompareModelColumns(ctx, s.conn, preview.Model, preview.Source)
-		preview.Warnings = append(preview.Warnings, warnings...)
-		return preview, err
+		return preview, s.compareModelPreview(ctx, preview)
 	}
 	if err == nil {
-		warning, err := CompareColumns(ctx, s.control, &Columns{Entity: preview.Entity, Paths: preview.Columns, Texts: preview.texts()})
-		if warning != "" {
-			preview.Warnings = append(preview.Warnings, warning)
-		}
-		return preview, err
+		return preview, s.comparePreview(ctx, preview)
 	}
 	if control.CodeOf(err) != "" {
 		return preview, err
@@ -98,4 +95,27 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		err = fmt.Errorf("no rows within %v: %w", previewTimeout, err)
 	}
 	return nil, control.Refusef(CodeSourceFailed, "%s", clip(err.Error()))
+}
+
+// comparePreview adds the warnings and notes that depend on the definitions.
+func (s *Service) comparePreview(ctx context.Context, p *Preview) error {
+	columns := &Columns{Entity: p.Entity, Paths: p.Columns, Texts: p.texts(), Suggested: p.Suggested}
+	compared, err := CompareColumns(ctx, s.control, columns)
+	if compared.Warning != "" {
+		p.Warnings = append(p.Warnings, compared.Warning)
+	}
+	p.Warnings = append(p.Warnings, compared.Notes...)
+	return err
+}
+
+// compareModelPreview is comparePreview for the rows of a model.
+func (s *Service) compareModelPreview(ctx context.Context, p *Preview) error {
+	warnings, err := CompareModelColumns(ctx, s.conn, p.Model, p.Source)
+	if err != nil {
+		return err
+	}
+	_, definitions, err := s.conn.Definitions().Current(ctx)
+	notes := modelUses(definitions, p.Model).notes(p.Suggested)
+	p.Warnings = append(p.Warnings, slices.Concat(warnings, notes)...)
+	return err
 }

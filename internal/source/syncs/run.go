@@ -87,11 +87,12 @@ func (l *leasedRun) perform(ctx context.Context) {
 		}
 		defer recovered(&err)
 		var columns Columns
-		job.OnTexts = columns.AddTexts
+		job.OnTexts, job.OnSuggestion = columns.AddTexts, columns.Suggested.Add
 		job.OnTraits = func(entity string, paths []string) {
 			columns.Entity, columns.Paths = entity, paths
-			var err error
-			if result.Warning, err = CompareColumns(ctx, l.control, &columns); err != nil {
+			compared, err := CompareColumns(ctx, l.control, &columns)
+			result.Warning = compared.Warning
+			if err != nil {
 				log.Warn("the columns of a sync were not compared with the definitions", "err", err)
 			}
 		}

@@ -201,6 +201,7 @@ func (c *Catalog) feed(ctx context.Context, s *spec) (f Feed, err error) {
 	for _, name := range slices.Sorted(maps.Keys(s.Lists)) {
 		if err == nil {
 			f.Lists[name], err = c.table(ctx, s.list(name))
+			f.limit(name, s.Lists[name].Newest)
 		}
 	}
 	return f, err

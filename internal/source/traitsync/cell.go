@@ -3,7 +3,6 @@ package traitsync
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -72,8 +71,8 @@ func (c cellDigests) of(name string) digest {
 // cells returns the user's columns, then the lists, then an empty cell for each of the given names that the
 // row lacks.
 func (p *userRows) cells(lists, names []string) ([]cell, error) {
-	if p.large {
-		return nil, fmt.Errorf("%w: select fewer list columns, or use a query that returns fewer rows", usher.ErrTooLarge)
+	if p.large > 0 {
+		return nil, usher.ErrTooLarge
 	}
 	cells, err := rowCells(p.row)
 	if err != nil {

@@ -207,6 +207,9 @@ func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 	if err == nil {
 		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true, nil), membership.JSON) // as a node will
 	}
+	if isTooLarge(err) {
+		err = r.withListAdvice(p, err)
+	}
 	return cells, err
 }
 

@@ -23,6 +23,7 @@ type mapping struct {
 	Columns map[string]string   `json:"columns,omitempty"` // the selected ones, by trait
 	Types   map[string]string   `json:"types,omitempty"`   // by column, as declared
 	Lists   map[string]*mapping `json:"lists,omitempty"`
+	Newest  Newest              `json:"newest,omitzero"` // of a list
 	// Settings is a hash of the other settings that decide the values, such as the queries. A list has none.
 	Settings string `json:"settings,omitempty"`
 }
@@ -33,6 +34,7 @@ func (f Feed) mapping() *mapping {
 	for _, name := range f.listNames() {
 		list := f.Lists[name]
 		m.Lists[name] = tableMapping(&list)
+		m.Lists[name].Newest = f.Newest[name]
 		settings += name + settingsOf(&list)
 	}
 	m.Settings = strconv.FormatUint(xxhash.Sum64String(settings), 16)
@@ -64,7 +66,7 @@ func (m *mapping) retypes(before *mapping, column string) bool {
 	return !maps.Equal(m.typesOf(column), before.typesOf(column))
 }
 
-// affects reports whether a trait has another column or type than before.
+// affects reports whether a trait has another column, type or limit than before.
 func (m *mapping) affects(before *mapping, trait string) bool {
 	is, was := m.Lists[trait], before.Lists[trait]
 	switch {
@@ -73,7 +75,7 @@ func (m *mapping) affects(before *mapping, trait string) bool {
 	case is == nil || was == nil:
 		return true
 	}
-	return !maps.Equal(is.Columns, was.Columns) || !maps.Equal(is.Types, was.Types)
+	return !maps.Equal(is.Columns, was.Columns) || !maps.Equal(is.Types, was.Types) || is.Newest != was.Newest
 }
 
 // affectsAll reports whether an edit of the key, owner or cursor may give whole rows to other users.
@@ -95,12 +97,22 @@ func (m *mapping) replacesType(before *mapping) bool {
 	return false
 }
 
-// withoutListTypes returns the most that a run without a recorded mapping can have declared.
-func (m *mapping) withoutListTypes() *mapping {
-	older := &mapping{Columns: m.Columns, Types: maps.Clone(m.Types), Lists: make(map[string]*mapping)}
-	maps.DeleteFunc(older.Types, func(_, kind string) bool { return textlist.IsType(kind) })
+// limitsList reports whether a list has a new limit, so that rows which were too large may now fit.
+func (m *mapping) limitsList(before *mapping) bool {
 	for name, list := range m.Lists {
-		older.Lists[name] = list.withoutListTypes()
+		if was := before.Lists[name]; was != nil && list.Newest.Rows > 0 && list.Newest != was.Newest {
+			return true
+		}
+	}
+	return false
+}
+
+// withoutNewerOptions returns the most that a run without a recorded mapping can have declared.
+func (m *mapping) withoutNewerOptions() *mapping {
+	older := &mapping{Columns: m.Columns, Types: maps.Clone(m.Types), Lists: make(map[string]*mapping)}
+	maps.DeleteFunc(older.Types, func(_, kind string) bool { return textlist.IsType(kind) || source.IsLocalType(kind) })
+	for name, list := range m.Lists {
+		older.Lists[name] = list.withoutNewerOptions()
 	}
 	return older
 }
@@ -117,14 +129,17 @@ type edited struct {
 // noteEdits records a run's mapping, and what differs from the previous run's.
 func (s *shape) noteEdits(previous *shape, f *Feed) {
 	s.Mapping, s.Edited, s.Skipped = f.mapping(), previous.Edited, previous.Skipped
-	before := cmp.Or(previous.Mapping, s.Mapping.withoutListTypes())
+	before := cmp.Or(previous.Mapping, s.Mapping.withoutNewerOptions())
 	for _, trait := range missingFrom(s.Edited.Traits, s.Names) {
 		if s.Mapping.affects(before, trait) {
 			s.Edited.Traits = append(s.Edited.Traits, trait)
 		}
 	}
 	s.Edited.All = s.Edited.All || s.Mapping.affectsAll(before, f)
-	if s.Skipped && (s.Mapping.replacesType(before) || len(s.Gone) > 0) {
+	unrecorded := previous.Mapping == nil && previous.Rows != nil // release 0.8.0 does not say whether it skipped rows
+	repairsCells := s.Skipped && (s.Mapping.replacesType(before) || len(s.Gone) > 0)
+	repairsSizes := (s.Skipped || unrecorded) && s.Mapping.limitsList(before)
+	if repairsCells || repairsSizes {
 		s.Edited.Repairs, s.NewRows = true, true
 	}
 }
@@ -154,6 +169,7 @@ func unlocatedFeed(document []byte) Feed {
 	for name, list := range s.Lists {
 		if list != nil {
 			f.Lists[name] = list.at("")
+			f.limit(name, list.Newest)
 		}
 	}
 	return f

@@ -84,6 +84,7 @@ func TestEditImportsOnlyTheCellsThatItAffects(t *testing.T) {
 		"rollback":      {last: typed, rolledBack: true, want: whole},
 		"undone":        {interrupted: typed, want: "a:mrr* a:news b:at,mrr,net,news"},
 		"undone-reload": {interrupted: typed + ", encoding: windows-1252", want: whole},
+		"keyless":       {first: typed, skipped: ",$1,5,yes,1\n", want: "a:mrr* a:news b:at,mrr,net,news"},
 		"repair":        {first: typed, skipped: "b,much,5,yes,1\n", want: "a:mrr* a:news? b:at,mrr,net,news*"},
 	} {
 		s.job.State = name
@@ -166,6 +167,26 @@ func TestStoredListTypeWaitsForItsLevel(t *testing.T) {
 		testutil.Must(t, err)
 		if spec.CheckLevel == nil || !errors.Is(spec.CheckLevel(level.Base), level.ErrNotFinalized) {
 			t.Fatalf("%s is not refused before finalizing", fields)
+		}
+		testutil.Must(t, spec.CheckLevel(level.Newest))
+	}
+}
+
+func TestSourceOptionsWaitForTheirLevel(t *testing.T) {
+	t.Parallel()
+	const list = "lists: {orders: {path: o.csv, key: id, "
+	for fields, waits := range map[string]bool{
+		"types: {tags: list, at: date-mdy}":   false,
+		"types: {tags: list-quoted}":          true,
+		"types: {at: local-time}":             true,
+		"model: show, types: {at: local-mdy}": true,
+		list + "types: {at: local-dmy}}}":     true,
+		list + "newest: {rows: 5, by: at}}}":  true,
+	} {
+		spec, err := Resource().Parse("f", editedDocument(t, fields))
+		testutil.Must(t, err)
+		if err := spec.CheckLevel(level.Previous); errors.Is(err, level.ErrNotFinalized) != waits {
+			t.Errorf("%s: got %v, want a refusal: %v", fields, err, waits)
 		}
 		testutil.Must(t, spec.CheckLevel(level.Newest))
 	}

@@ -22,6 +22,8 @@ type Feed struct {
 	// Lists are tables with any number of rows per user, keyed by the name of the trait that holds the rows
 	// as a list of objects.
 	Lists map[string]table.Table
+	// Newest has the limits of the lists that have one.
+	Newest map[string]Newest
 	// Entity, if set, names the entity that the rows describe. Their keys are then its ids.
 	Entity string
 	// Owner, if set, names the trait that holds the user id of an entity's owner.
@@ -56,6 +58,8 @@ type Options struct {
 	OnTraits func(entity string, paths []string)
 	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.
 	OnTexts func(path string, texts []string)
+	// OnSuggestion, if set, receives a type that a path's column may need, before OnTraits.
+	OnSuggestion func(path, column, kind string)
 	// Progress, if set, is updated during the run.
 	Progress *Progress
 	// Placeholders are ids that are no key: a row with one is bad.
@@ -99,6 +103,11 @@ func (f Feed) Validate() error {
 	for _, name := range f.listNames() {
 		if err := f.Lists[name].Validate(); err != nil {
 			return fmt.Errorf("list %s: %w", name, err)
+		}
+		if newest, limited := f.Newest[name]; limited {
+			if err := newest.check(f.Lists[name].Columns); err != nil {
+				return fmt.Errorf("list %s: newest: %w", name, err)
+			}
 		}
 	}
 	return nil
@@ -144,7 +153,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err := r.checkingSizes(ctx, to, c.run); err != nil || options.Preview != nil {
 		return result, err
 	}
-	now.finish(&result)
+	now.finish(r.skipped())
 	now.LastRun = began
 	return result, l.setShape(now)
 }

@@ -25,17 +25,22 @@ type File struct {
 
 type fileDocument struct {
 	fileTable `yaml:",inline"`
-	Lists     map[string]fileTable `yaml:"lists"`
-	Entity    string               `yaml:"entity"`
-	Owner     string               `yaml:"owner"`
-	Removed   string               `yaml:"removed"`
-	Every     string               `yaml:"every"`
-	StateName string               `yaml:"state_name"`
+	Lists     map[string]fileList `yaml:"lists"`
+	Entity    string              `yaml:"entity"`
+	Owner     string              `yaml:"owner"`
+	Removed   string              `yaml:"removed"`
+	Every     string              `yaml:"every"`
+	StateName string              `yaml:"state_name"`
 }
 
 type fileTable struct {
 	From      string `yaml:"from"`
 	tableSpec `yaml:",inline"`
+}
+
+type fileList struct {
+	fileTable `yaml:",inline"`
+	Newest    *Newest `yaml:"newest"`
 }
 
 // tableSpec holds the fields that a table has both in a file and in a stored sync.
@@ -105,6 +110,7 @@ func ReadFile(path string, env Env) (*File, error) {
 			return nil, fmt.Errorf("%s: lists: %s: from: %w", path, name, err)
 		}
 		feed.Lists[name] = list.at(cmp.Or(from, main))
+		feed.limit(name, list.Newest)
 	}
 	return &File{feed, d.Every, d.StateName}, nil
 }

@@ -39,6 +39,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	}
 	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}, Entity: s.Entity}, limit: limit, table: &f.People}
 	f.People.Warn = func(message string) { p.Warnings = append(p.Warnings, message) }
+	f.People.OnSuggestion = p.Suggested.Add
 	if s.Model != "" {
 		p.beginModel(s.Model)
 	}

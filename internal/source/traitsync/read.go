@@ -20,7 +20,7 @@ import (
 )
 
 // reading loads the rows of all tables into one sorter. The first byte of a value is the number of its table:
-// 0 is the main table, and the lists follow by name. With a cursor, the row's rank comes next.
+// 0 is the main table, and the lists follow by name. With a cursor or [Newest], the row's rank comes next.
 type reading struct {
 	Feed
 	options Options
@@ -28,6 +28,7 @@ type reading struct {
 	rows    *extsort.Sorter
 	// onlyWithdrawals is set if no row is usable, and some are too large. The run removes nobody, and then fails.
 	onlyWithdrawals bool
+	keyless         int64 // the bad rows whose key is empty
 
 	// The rest is for stored syncs.
 	partial   bool     // only rows that changed recently are read
@@ -92,15 +93,8 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 		}
 		t.Accept = r.options.Accept
 		t.OnParts = func(count int, marked bool) { found.Parts[name] = parts{count, marked, r.Unset || number > 0} }
-		if r.options.OnTexts != nil {
-			t.OnTexts = func(column string, texts []string) {
-				if number > 0 {
-					column = name + "." + column
-				}
-				r.options.OnTexts(column, texts)
-			}
-		}
-		names, n, err := r.table(ctx, byte(number), t)
+		r.observe(&t, name)
+		names, n, err := r.table(ctx, byte(number), t, r.Newest[name])
 		if err == nil {
 			err = r.check(t, number, n)
 		}
@@ -135,6 +129,20 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 	return found, nil
 }
 
+// observe passes on what a reader finds in the columns of a list, or of the main table if list is empty.
+func (r *reading) observe(t *table.Table, list string) {
+	prefix := ""
+	if list != "" {
+		prefix = list + "."
+	}
+	if r.options.OnTexts != nil {
+		t.OnTexts = func(name string, texts []string) { r.options.OnTexts(prefix+name, texts) }
+	}
+	if r.options.OnSuggestion != nil {
+		t.OnSuggestion = func(name, column, kind string) { r.options.OnSuggestion(prefix+name, column, kind) }
+	}
+}
+
 // check refuses a table whose bad rows would be mistaken for deleted ones. A list is sent whole, so an
 // unreadable row would disappear from a user's list.
 func (r *reading) check(t table.Table, number int, n tally) error {
@@ -149,8 +157,9 @@ func (r *reading) check(t table.Table, number int, n tally) error {
 	return nil
 }
 
-func (r *reading) table(ctx context.Context, number byte, t table.Table) (names []string, n tally, err error) {
+func (r *reading) table(ctx context.Context, number byte, t table.Table, newest Newest) (names []string, n tally, err error) {
 	mark := []byte{number}
+	ranks := ranker{field: newest.field(t.Columns)}
 	var nulls [][]byte // how a row without each field looks
 	if t.Schemaless() {
 		for _, c := range t.Columns {
@@ -165,7 +174,9 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 		if err == nil && len(row.Object) > rowMax {
 			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), rowMax)
 		}
-		if err != nil && !errors.Is(err, table.ErrNoKey) {
+		if errors.Is(err, table.ErrNoKey) {
+			r.keyless++
+		} else if err != nil {
 			n.unreadable++
 		}
 		if err == nil {
@@ -181,8 +192,16 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 				n.filled[i]++
 			}
 		}
+		if newest.Rows > 0 {
+			if mark, err = ranks.appendRank(mark[:1], row.Object); err != nil {
+				return fmt.Errorf("newest cannot order %s: %w", row.Place.In(&t), err)
+			}
+		}
 		return r.add(mark, &row)
 	})
+	if err == nil && newest.Rows > 0 && n.usable > 0 && ranks.kind == 0 {
+		err = fmt.Errorf("%s: newest: no row has a value for %q; the columns are %s", t, newest.By, strings.Join(names, ", "))
+	}
 	return names, n, err
 }
 
@@ -210,6 +229,9 @@ func (r *reading) bad(err error) {
 	r.result.Bad++
 	r.options.Bad(err)
 }
+
+// skipped reports whether the run has left out a row that a later edit may repair. A row without a key is nobody's.
+func (r *reading) skipped() bool { return r.result.Bad > r.keyless }
 
 // survey counts the users that have rows in each list. It returns [ErrBadRows] if the source has users and
 // none of them can be sent, unless a row that is too large may withdraw a consent: it then sets onlyWithdrawals.

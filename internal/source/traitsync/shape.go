@@ -44,7 +44,7 @@ type shape struct {
 	// Mapping is that of the last run that began. Release 0.8.0 drops it and the next two fields, so they are never stale.
 	Mapping *mapping `json:"mapping,omitempty"`
 	Edited  edited   `json:"edited,omitzero"`
-	// Skipped is set if the last finished full run, or a later one, had bad rows.
+	// Skipped is set if the last finished full run, or a later one, had bad rows that an edit may repair.
 	Skipped bool `json:"skipped,omitempty"`
 }
 
@@ -60,9 +60,9 @@ func (s shape) paths() []string {
 }
 
 // finish records that a full run has sent everything.
-func (s *shape) finish(result *Result) {
+func (s *shape) finish(skipped bool) {
 	s.Gone, s.NewRows, s.NewNames = nil, false, nil
-	s.Edited, s.Skipped = edited{}, result.Bad > 0
+	s.Edited, s.Skipped = edited{}, skipped
 }
 
 const shapeFormat = 2

@@ -45,13 +45,13 @@ type spec struct {
 	Owner       string `json:"owner,omitempty"`
 	Model       string `json:"model,omitempty"`
 	storedTable
-	Lists       map[string]*storedTable `json:"lists,omitempty"`
-	Cursor      string                  `json:"cursor,omitempty"`
-	Overlap     jsontext.Value          `json:"overlap,omitzero"`
-	FullEvery   string                  `json:"full_every,omitempty"`
-	Removed     string                  `json:"removed,omitempty"`
-	Every       string                  `json:"every,omitempty"`
-	IdleTimeout string                  `json:"idle_timeout,omitempty"`
+	Lists       map[string]*storedList `json:"lists,omitempty"`
+	Cursor      string                 `json:"cursor,omitempty"`
+	Overlap     jsontext.Value         `json:"overlap,omitzero"`
+	FullEvery   string                 `json:"full_every,omitempty"`
+	Removed     string                 `json:"removed,omitempty"`
+	Every       string                 `json:"every,omitempty"`
+	IdleTimeout string                 `json:"idle_timeout,omitempty"`
 }
 
 type storedTable struct {
@@ -59,6 +59,11 @@ type storedTable struct {
 	Directory  string `json:"directory,omitempty"`
 	Path       string `json:"path,omitempty"`
 	tableSpec
+}
+
+type storedList struct {
+	storedTable
+	Newest *Newest `json:"newest,omitzero"`
 }
 
 // UnmarshalJSON takes both forms of a column.
@@ -96,7 +101,8 @@ func Resource() control.Kind {
 // readsDifferently reports whether an edit may give other values to rows that have not changed. Where the rows are
 // does not count: a team may export to a new path each day.
 func readsDifferently(before, after []byte) bool {
-	return !reflect.DeepEqual(tablesOf(before), tablesOf(after))
+	sameLimits := maps.Equal(unlocatedFeed(before).Newest, unlocatedFeed(after).Newest)
+	return !sameLimits || !reflect.DeepEqual(tablesOf(before), tablesOf(after))
 }
 
 // tablesOf returns how a document reads its tables, by the name of a list, and by "" for the main table.
@@ -138,24 +144,33 @@ func resourceKind(needsKey bool) control.Kind {
 			needs := []membership.AudienceKey{audience.ModelKey(s.Model)}
 			return control.Spec{JSON: canonical, Needs: needs, Loads: s.modelLoad(), CheckLevel: checkModelLevel}, err
 		}
-		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits(), Supplies: s.supply()}
+		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits(), Supplies: s.supply(), CheckLevel: s.checkLevel}
 		if s.Entity != "" {
 			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
-		}
-		for _, table := range tablesOf(canonical) {
-			if slices.ContainsFunc(slices.Collect(maps.Values(table.Types)), textlist.IsType) {
-				parsed.CheckLevel = checkListLevel
-			}
 		}
 		return parsed, err
 	}}
 }
 
-func checkListLevel(at level.Level) error {
-	if at.HasListColumns() {
-		return nil
+// checkLevel refuses the fields and types that an installation's older nodes could not read.
+func (s *spec) checkLevel(at level.Level) error {
+	kinds := slices.Collect(maps.Values(s.Types))
+	for _, list := range s.Lists {
+		if list.Newest != nil && !at.HasSourceOptions() {
+			return at.Refuse(level.Level.HasSourceOptions, "a list with newest")
+		}
+		kinds = slices.AppendSeq(kinds, maps.Values(list.Types))
 	}
-	return at.Refuse(level.Level.HasListColumns, "a column type that splits a list")
+	slices.Sort(kinds)
+	for _, kind := range kinds {
+		if (kind == textlist.Quoted || source.IsLocalType(kind)) && !at.HasSourceOptions() {
+			return at.Refuse(level.Level.HasSourceOptions, "the column type "+kind)
+		}
+	}
+	if slices.ContainsFunc(kinds, textlist.IsType) && !at.HasListColumns() {
+		return at.Refuse(level.Level.HasListColumns, "a column type that splits a list")
+	}
+	return nil
 }
 
 func checkModelLevel(at level.Level) error {
@@ -266,6 +281,11 @@ func (s *spec) check(needsKey bool) error {
 			err.path = append([]string{"lists", name}, err.path...)
 			return err
 		}
+		if list := s.Lists[name]; list.Newest != nil {
+			if err := list.Newest.check(list.at("").Columns); err != nil {
+				return &fieldError{path: []string{"lists", name, "newest"}, message: err.Error()}
+			}
+		}
 	}
 	if s.Removed != "" && s.Removed != "keep" && s.Removed != "unset" {
 		return wrongField("removed", "expected keep or unset")
@@ -357,7 +377,7 @@ func (s *spec) overlap() (source.Position, error) {
 
 // list returns a list's table, with the main table's source if it names none.
 func (s *spec) list(name string) *storedTable {
-	t := *s.Lists[name]
+	t := s.Lists[name].storedTable
 	if t.Connection+t.Directory == "" {
 		t.Connection, t.Directory = s.Connection, s.Directory
 	}

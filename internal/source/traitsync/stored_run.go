@@ -143,10 +143,10 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 		return err
 	}
 	if !in.partial {
-		head.Shape.finish(&result)
+		head.Shape.finish(in.skipped())
 		head.Version, head.LastFull = r.job.Version, mark.began
 	}
-	head.Shape.Skipped = head.Shape.Skipped || result.Bad > 0
+	head.Shape.Skipped = head.Shape.Skipped || in.skipped()
 	head.Shape.LastRun = mark.began
 	head.Watermark = mark.highest.String()
 	return r.store.saveHead(ctx)
@@ -162,7 +162,7 @@ func (r *storedRun) reading(ctx context.Context, from source.Position, mark *wat
 		in.People.Cursor = &source.Cursor{Column: r.spec.Cursor, From: from.String()}
 	}
 	in.options = Options{Accept: r.job.Options.Accept, Again: r.job.Options.Resend, Progress: new(Progress), Placeholders: placeholders, OnTraits: r.job.OnTraits}
-	in.options.OnTexts = r.job.OnTexts
+	in.options.OnTexts, in.options.OnSuggestion = r.job.OnTexts, r.job.OnSuggestion
 	in.options.Bad = func(err error) {
 		if result.Bad <= badRowsLogged {
 			r.job.Log.Warn("a sync skipped a row", "err", err)

@@ -21,7 +21,7 @@ type userRows struct {
 	rows   int      // in the main table; with a cursor, those that differ and tie for the newest
 	lists  [][]byte // each list's objects, separated by commas
 	hashes []uint64 // of row and lists; the order of a list does not matter
-	large  bool     // too large for a message; further rows are dropped
+	large  int      // the number of a list that is too large for a message, or 0; its further rows are dropped
 
 	// The rest is for a sync with a cursor.
 	rank        int64 // of row
@@ -31,8 +31,9 @@ type userRows struct {
 // userIterator groups sorted rows by key.
 type userIterator struct {
 	rows   *extsort.Iterator
-	skip   int  // length of the page number that precedes each key
-	ranked bool // each row has a rank
+	skip   int          // length of the page number that precedes each key
+	ranked bool         // each row has a rank
+	newest []newestRows // by the number of the table
 	p      userRows
 	key    []byte // of the next user
 	value  []byte
@@ -46,6 +47,10 @@ func (r *reading) sortedUsers() (*userIterator, error) {
 		return nil, err
 	}
 	p := &userIterator{rows: rows, p: userRows{lists: make([][]byte, len(r.Lists)), hashes: make([]uint64, len(r.Lists)+1)}}
+	p.newest = make([]newestRows, len(r.Lists)+1)
+	for i, name := range r.listNames() {
+		p.newest[i+1].limit = r.Newest[name].Rows
+	}
 	if r.pages != nil {
 		p.skip, p.ranked = pageBytes, r.People.Cursor != nil
 	}
@@ -60,28 +65,40 @@ func (ps *userIterator) next() (*userRows, error) {
 	}
 	p := &ps.p
 	p.key = append(p.key[:0], ps.key[ps.skip:]...)
-	p.row, p.rows, p.large, p.hasUnranked = nil, 0, false, false
+	p.row, p.rows, p.large, p.hasUnranked = nil, 0, 0, false
 	clear(p.hashes)
 	for i := range p.lists {
 		p.lists[i] = p.lists[i][:0]
 	}
 	for ps.err == nil && bytes.Equal(ps.key[ps.skip:], p.key) {
-		if ps.ranked {
-			p.addVersion(int64(binary.BigEndian.Uint64(ps.value[1:])), ps.value[1+rankBytes:])
-		} else {
-			p.add(ps.value)
+		number, row := int(ps.value[0]), ps.value[1:]
+		switch {
+		case ps.ranked:
+			p.addVersion(cutRank(row))
+		case ps.newest[number].limit > 0:
+			ps.newest[number].add(cutRank(row))
+		default:
+			p.add(number, row)
 		}
 		ps.key, ps.value, ps.err = ps.rows.Next()
 	}
 	if ps.err != nil && !errors.Is(ps.err, io.EOF) {
 		return nil, ps.err
 	}
+	for number := range ps.newest {
+		for _, row := range ps.newest[number].take() {
+			p.add(number, row.object)
+		}
+	}
 	return p, nil
 }
 
-// add takes a row, which begins with the number of its table.
-func (p *userRows) add(value []byte) {
-	number, object := int(value[0]), value[1:]
+func cutRank(row []byte) (rank int64, object []byte) {
+	return int64(binary.BigEndian.Uint64(row)), row[rankBytes:]
+}
+
+// add takes a row of the table with that number.
+func (p *userRows) add(number int, object []byte) {
 	p.hashes[number] += xxhash.Sum64(object)
 	if number == 0 {
 		p.rows++
@@ -90,7 +107,7 @@ func (p *userRows) add(value []byte) {
 	}
 	list := p.lists[number-1]
 	if len(list)+len(object) > usher.MessageMax {
-		p.large = true
+		p.large = number
 		return
 	}
 	if len(list) > 0 {

@@ -175,6 +175,7 @@ func mysqlRows(t source.Table, rows *sql.Rows, each func(source.Row) error) ([]s
 	values, into, kinds := make([]sql.RawBytes, len(columns)), make([]any, len(columns)), make([]func(to, text []byte) []byte, len(columns))
 	for i := range values {
 		into[i], kinds[i] = &values[i], mysqlKind(types[i].DatabaseTypeName())
+		layout.SetZoneless(i, types[i].DatabaseTypeName() == "DATETIME")
 	}
 	value := func(to []byte, i int) []byte {
 		if values[i] == nil {

@@ -298,6 +298,9 @@ func (p *parquetTable) open(in source.File) (err error) {
 		p.values = append(p.values, text)
 	}
 	for i, f := range p.fields {
+		if timestamp, ok := f.LogicalType.Value.(*format.TimestampType); ok {
+			p.SetZoneless(i, !timestamp.IsAdjustedToUTC)
+		}
 		if !p.Reads(i) {
 			p.fields[i] = nil
 		} else if f.hasVariant() && p.variants == nil {

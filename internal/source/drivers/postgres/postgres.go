@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/usher-audiences/usher/internal/source"
 )
@@ -148,6 +149,9 @@ func postgresRows(t source.Table, result *pgconn.ResultReader, types *postgresTy
 	layout, err := source.NewLayout(t, columns)
 	if err != nil {
 		return nil, err
+	}
+	for i, kind := range kinds {
+		layout.SetZoneless(i, kind == pgtype.TimestampOID)
 	}
 	for result.NextRow() {
 		values := result.Values()

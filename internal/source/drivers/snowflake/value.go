@@ -26,6 +26,7 @@ func snowflakeColumns(names, kinds []string) []source.ResultColumn {
 			name = lower
 		}
 		columns[i] = source.ResultColumn{Name: name, Format: unchanged, Float: kinds[i] == "REAL"}
+		columns[i].Zoneless = kinds[i] == "TIMESTAMP_NTZ"
 	}
 	return columns
 }

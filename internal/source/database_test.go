@@ -37,6 +37,9 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 	rows, names := all(t, Table{From: url, Name: "shop.Customers", Key: "id", Columns: []Column{{"mrr", "value"}}})
 	sourcetest.WantRows(t, rows[:2], []string{`9007199254740993 {"value":120.50}`, `2 {"value":null}`})
 	sourcetest.WantRows(t, names, []string{"value"})
+	local := map[string]string{"since": typeLocalTime, "seen": typeLocalTime}
+	rows, _ = all(t, Table{From: url, Query: `SELECT id, since, seen FROM shop."Customers"`, Key: "id", Types: local})
+	sourcetest.WantRows(t, rows[:1], []string{`9007199254740993 {"since":"2026-01-01T21:34:05.678Z","seen":"2026-01-02T03:04:05"}`})
 	query := Table{From: url, Query: `SELECT id, count(*) AS n FROM shop."Customers" GROUP BY id ORDER BY id -- all`, Key: "id"}
 	rows, _ = all(t, query)
 	sourcetest.WantRows(t, rows[:2], []string{`2 {"n":1}`, `9007199254740993 {"n":1}`})
@@ -129,6 +132,9 @@ func TestMariaDB(t *testing.T) {
 		`18446744073709551615 {"plan":"é \"x\"","mrr":120.50,"share":0.1,"vip":1,"since":"2026-01-02T03:04:05Z","seen":"2026-01-02T03:04:05.678Z","born":"2026-01-02","about":"{\"a\": 1}","uid":"ff000001","flag":1,"odd ` + "`" + `name":"y"}`,
 		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":null,"seen":null,"born":null,"about":null,"uid":null,"flag":null,"odd ` + "`" + `name":null}`,
 	})
+	local := map[string]string{"since": typeLocalTime, "seen": typeLocalTime}
+	rows, _ = all(t, Table{From: url, Query: "SELECT id, since, seen FROM shop.customers", Key: "id", Types: local})
+	sourcetest.WantRows(t, rows[:1], []string{`18446744073709551615 {"since":"2026-01-02T03:04:05Z","seen":"2026-01-02T03:04:05.678"}`})
 	rows, _ = all(t, Table{From: url, Query: "SELECT id, mrr FROM shop.customers ORDER BY id LIMIT 1;", Key: "id"})
 	sourcetest.WantRows(t, rows, []string{`2 {"mrr":null}`})
 

@@ -93,6 +93,9 @@ func TestFakesnow(t *testing.T) {
 		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":"2027-01-01T00:00:00Z","seen":"9999-12-31T00:00:00Z","born":null,"wakes":null,"about":null,"tags":null,"address":null,"uid":null,"Odd name":null}`,
 		"bad: the key is empty",
 	})
+	local := map[string]string{"since": "local-time", "seen": "local-time"}
+	rows, _ = all(t, source.Table{From: from, Query: "SELECT id, since, seen FROM customers WHERE id = 2", Key: "id", Types: local})
+	sourcetest.WantRows(t, rows, []string{`2 {"since":"2027-01-01T00:00:00Z","seen":"9999-12-31T00:00:00"}`})
 	for cursor, want := range map[source.Cursor]int{
 		{Column: "since", From: "2026-01-01T21:34:05.678Z"}: 3, {Column: "since", From: "2026-01-01T21:34:05.679Z"}: 2,
 		{Column: "mrr", From: "1"}: 3, {Column: "share", From: "1"}: 2, // NULL is always included

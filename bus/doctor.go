@@ -157,7 +157,8 @@ type examination struct {
 	tiers      map[string]jetstream.Tier // empty if the account has one set of limits
 	disks      []logStore                // of embedded servers
 
-	indexBudget int64 // the least --index-memory of the nodes; positive if they keep indexes
+	indexBudget  int64  // the least --index-memory of the nodes; positive if they keep indexes
+	indexBlocker string // a node that does not report its own, so that none are kept
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {

@@ -17,6 +17,13 @@ const (
 	indexManual    = " (docs/reference/capacity.md#indexes-of-transitions)"
 )
 
+func (e *examination) noteIndexBudget(m memberResponse) {
+	e.indexBudget = indexbudget.Lesser(e.indexBudget, m.IndexMemory)
+	if !m.Answers || m.MaxLevel < indexbudget.ReportedFrom {
+		e.indexBlocker = m.Name
+	}
+}
+
 // indexFinding notes the memory of the indexes of TRANSITIONS. They are no part of a server's need, which can be a
 // warning, because Usher works without them.
 func (e *examination) indexFinding(streams []*jetstream.StreamInfo, needs []serverNeed) {
@@ -33,6 +40,8 @@ func (e *examination) indexFinding(streams []*jetstream.StreamInfo, needs []serv
 		"while they are kept or a reader loads old members; ", formatAbout(float64(stored)), formatBytes(all))
 	var remedy string
 	switch budget := e.indexBudget; {
+	case e.indexBlocker != "": // an earlier release would not start with the flag, so it is not advised
+		found += fmt.Sprintf("none are kept while the node %s is silent or runs an earlier release", e.indexBlocker)
 	case budget >= all:
 		found += fmt.Sprintf("all fit the --index-memory of %s", formatBytes(budget))
 	case budget > 0:

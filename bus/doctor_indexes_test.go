@@ -13,6 +13,7 @@ func TestIndexesGetASeparateNote(t *testing.T) {
 	for name, tt := range map[string]struct {
 		transitions, subjects uint64
 		budget, limit         int64
+		other                 *memberResponse
 		says                  string
 	}{
 		"a small stream":    {transitions: 1e4, limit: 4 * gb},
@@ -21,9 +22,15 @@ func TestIndexesGetASeparateNote(t *testing.T) {
 		"turned off":        {transitions: 5e6, budget: -1, limit: 4 * gb, says: "none are kept"},
 		"little room":       {transitions: 5e6, subjects: 2e6, limit: 4 * gb, says: "--index-memory 701MB"},
 		"beyond the limit":  {transitions: 5e7, budget: gb, limit: 4 * gb, says: "take turns; to keep more, first give"},
+		"beside 0.9.0":      {transitions: 5e6, budget: gb, other: &memberResponse{Name: "b", Answers: true, MaxLevel: 23}, says: "node b"},
+		"a silent node":     {transitions: 5e6, budget: gb, other: &memberResponse{Name: "b", MaxLevel: 24}, says: "node b"},
 		"an unknown server": {transitions: 5e6, says: "GOMEMLIMIT"},
 	} {
-		e := &examination{inst: Installation{Partitions: 2, SnapshotShards: 2}, indexBudget: tt.budget}
+		e := &examination{inst: Installation{Partitions: 2, SnapshotShards: 2}}
+		e.noteIndexBudget(memberResponse{Name: "a", Answers: true, MaxLevel: 24, IndexMemory: tt.budget})
+		if tt.other != nil {
+			e.noteIndexBudget(*tt.other)
+		}
 		streams := placedStreams(tt.subjects, "abc", "abc", "abc")
 		streams[2].State.Msgs = tt.transitions
 		limits := map[string]int64{"a": 16 * gb, "b": tt.limit, "c": 16 * gb}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
-	"github.com/usher-audiences/usher/internal/broker/indexbudget"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -45,7 +44,7 @@ func (e *examination) nodes(ctx context.Context) *statusResponse {
 	e.spareNodes(len(status.Members), len(status.Partitions))
 	for _, m := range status.Members {
 		e.disk(m.Name, m.DiskUsed, m.DiskFree)
-		e.indexBudget = indexbudget.Lesser(e.indexBudget, m.IndexMemory)
+		e.noteIndexBudget(m)
 	}
 	if status.Alarms[alarmSecret] > 0 {
 		e.add(Failure, checkMembers, alarmSecret, "a node lacks the key of a stored secret; its log names the secret and the key",
@@ -143,6 +142,7 @@ type memberResponse struct {
 	Answers     bool   `json:"answers"`
 	Leased      bool   `json:"leased"`
 	Evaluation  int    `json:"evaluation"`
+	MaxLevel    int    `json:"maxLevel"`
 	DiskUsed    uint64 `json:"diskUsedBytes"`
 	DiskFree    uint64 `json:"diskFreeBytes"`
 	IndexMemory int64  `json:"indexMemoryBytes"`

@@ -15,9 +15,6 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/indexbudget"
 )
 
-// reportsIndexMemory is the MaxLevel of the first release whose nodes report their budget.
-const reportsIndexMemory = 24
-
 // indexJob keeps the indexes of TRANSITIONS loaded while that is this node's task.
 type indexJob struct {
 	node   *Node
@@ -115,7 +112,7 @@ func (c *Config) indexRoom(limit, live int64) int64 {
 func sharedIndexBudget(members []MemberStatus) (least int64) {
 	for i := range members {
 		m := &members[i]
-		if !m.Answers || m.MaxLevel < reportsIndexMemory {
+		if !m.Answers || m.MaxLevel < indexbudget.ReportedFrom {
 			return 0
 		}
 		least = indexbudget.Lesser(least, m.IndexMemory)

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/indexbudget"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -40,7 +41,7 @@ func TestIndexBudgetFollowsOnlyAKnownLimit(t *testing.T) {
 func TestIndexBudgetIsThatOfTheSmallestHost(t *testing.T) {
 	t.Parallel()
 	with := func(budget int64) MemberStatus {
-		return MemberStatus{Answers: true, MaxLevel: reportsIndexMemory, IndexMemory: budget}
+		return MemberStatus{Answers: true, MaxLevel: indexbudget.ReportedFrom, IndexMemory: budget}
 	}
 	for name, tt := range map[string]struct {
 		other MemberStatus
@@ -49,8 +50,8 @@ func TestIndexBudgetIsThatOfTheSmallestHost(t *testing.T) {
 		"smaller":          {with(3), 3},
 		"without a server": {with(0), 8},
 		"turned off":       {with(-1), -1},
-		"silent":           {MemberStatus{MaxLevel: reportsIndexMemory}, 0},
-		"not upgraded":     {MemberStatus{Answers: true, MaxLevel: reportsIndexMemory - 1}, 0},
+		"silent":           {MemberStatus{MaxLevel: indexbudget.ReportedFrom}, 0},
+		"not upgraded":     {MemberStatus{Answers: true, MaxLevel: indexbudget.ReportedFrom - 1}, 0},
 	} {
 		if got := sharedIndexBudget([]MemberStatus{with(8), tt.other, with(9)}); got != tt.want {
 			t.Errorf("%s: got %d, want %d", name, got, tt.want)

@@ -31,7 +31,7 @@ func (e *Evaluator) Cut(since, at int64) *State {
 }
 
 func (e *Evaluator) cut(at int64) *State {
-	if !e.state.reaches(at) {
+	if !e.state.reaches(at) && !e.hasOnlyHeldStart(at) {
 		return nil
 	}
 	st, before := e.state, e.state.Traits
@@ -58,6 +58,17 @@ func (e *Evaluator) cut(at int64) *State {
 	st.known = st.historyReaches(membership.Never)
 	e.touchAfterMerge(before)
 	return history
+}
+
+// hasOnlyHeldStart reports whether a replayed key's history is only a held condition that began by an instant. A key
+// gets such a history from [Replay.Recall] if no new condition retains the events, and must pass it on like them.
+func (e *Evaluator) hasOnlyHeldStart(at int64) bool {
+	if !e.state.inTransit || !e.set.level.ForwardsHeldStarts() || e.state.reaches(membership.Never) {
+		return false
+	}
+	return slices.ContainsFunc(e.state.members, func(rec membershipState) bool {
+		return e.set.decisions[rec.decision].held > 0 && rec.raw && rec.since <= at
+	})
 }
 
 // reaches reports whether the state has any data from at or before an instant.

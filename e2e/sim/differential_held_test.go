@@ -7,6 +7,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -63,6 +64,37 @@ func TestBackfilledHeldCountsAHistoryThatReturned(t *testing.T) {
 		}
 		if want := lastOfAnn(always.Transitions); got != want || got == 0 {
 			t.Errorf("%s: Ann enters at %d, want %d as without a backfill", name, got, want)
+		}
+	}
+}
+
+// The same cycle, but no new condition retains the page. So the history that passes through Bob has only the start.
+func TestBackfillForwardsALoneHeldStart(t *testing.T) {
+	t.Parallel()
+	defs, err := rules.Parse("a.yaml", []byte("{audience: a, when: {held: {not: {event: Bought, within: lifetime}}, for: 9h}}"))
+	testutil.Must(t, err)
+	c := editAfter(nil, []string{
+		`{"type": "alias", "userId": "bob", "previousId": "ann"}`,
+		`{"type": "page", "name": "Home", "anonymousId": "ann"}`,
+		`{"type": "identify", "userId": "cy", "anonymousId": "bob"}`,
+		`{"type": "identify", "userId": "ann", "anonymousId": "bob"}`,
+	}, []audience.Versioned{{Definition: defs[0], Version: 1}})
+	const page, edit = 1, 4 // in hours
+	for at, start := range map[level.Level]int64{level.Previous: edit, level.Newest: page} {
+		sets, err := compileAt(map[uint64]level.Level{0: at, 1: at, 2: at}, c.revisions)
+		testutil.Must(t, err)
+		d := newDriverOf(nil, session.Config{}, sets)
+		for i := range c.log {
+			testutil.Must(t, d.read(&c.log[i], c.applied[c.log[i].Seq]))
+		}
+		var got int64
+		for _, p := range d.transitions {
+			if p.Key == "ann" {
+				got = (p.Position.At - c.log[0].Time/1e6) / (60 * minuteMillis)
+			}
+		}
+		if want := start + 9; got != want {
+			t.Errorf("level %d: Ann enters after %d hours, want %d", at, got, want)
 		}
 	}
 }

@@ -61,6 +61,9 @@ func (l Level) HasModels() bool { return l >= 24 }
 // AnnouncesOncePerAddress reports whether an announcement's campaign skips the further ids of an address.
 func (l Level) AnnouncesOncePerAddress() bool { return l >= 24 }
 
+// ForwardsHeldStarts reports whether a backfill passes a held condition's start through a key without other history.
+func (l Level) ForwardsHeldStarts() bool { return l >= 24 }
+
 // AwaitsCorrections reports whether finalizing an installation at this level can make stored users enter or exit.
 func (l Level) AwaitsCorrections() bool {
 	return !l.HasCurrentZones() || !l.ReadsConstantAttributes()
@@ -93,5 +96,6 @@ func (l Level) Pending() []string {
 	add(l.HasModels(), "Rules can read models, which are shared tables such as a product catalog.")
 	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
 		"For personal content, such as a family's coupons, use an audience that follows the announced one.")
+	add(l.ForwardsHeldStarts(), "A backfill no longer starts a held condition late for ids that were merged in a cycle. Earlier backfills do not change.")
 	return changes
 }

@@ -82,7 +82,7 @@ func (s *Status) findings() []bus.Finding {
 	found := fmt.Sprintf("%s: %d pending, lag %v; %d delivered, %d skipped, %d failed requests",
 		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
 	if s.Deferred > 0 {
-		found += fmt.Sprintf("; %d deferred by quiet hours so far", s.Deferred)
+		found += fmt.Sprintf("; %d deferred until the sending hours so far", s.Deferred)
 	}
 	if s.MayHaveWaiting() {
 		found += "; " + s.WaitingText()

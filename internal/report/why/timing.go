@@ -80,7 +80,7 @@ func (f *facts) postponed(due int64) (verdict, bool) {
 			gate = gateOf(cmp.Or(of.explainAt(due-1), of.now), hoursGate)
 		}
 		if gate != nil && *gate.Until == due {
-			return verdict{code: Waiting, text: say("Waiting for the campaign's hours: the message is due at {}", of.opening(due))}, true
+			return verdict{code: Waiting, text: say("Waiting for the sending hours: the message is due at {}", of.opening(due))}, true
 		}
 	}
 	return verdict{}, false
@@ -138,7 +138,7 @@ func (f *facts) missedHours(v verdict, began int64) verdict {
 			continue
 		}
 		if then := of.explainAt(opens); then != nil && !then.When.True {
-			text := say("Qualifies only outside the campaign's hours: the rule is no longer met when they begin at {}", of.opening(opens))
+			text := say("Qualifies only outside the sending hours: the rule is no longer met when they begin at {}", of.opening(opens))
 			return verdict{code: TooLate, text: text, detail: hoursGate}
 		}
 	}

@@ -15,9 +15,9 @@ func TestDatesAndHoursAreNamedWithTheirZone(t *testing.T) {
 		newYork  = `01:00 traits {"timezone":"America/New_York"}; `
 		dates    = ", schedule: {start: 2026-03-02T12:00, end: 2026-03-02T18:00, tz: Europe/Paris"
 		announce = dates + ", announce: true}, max_entries: {count: 1, per: lifetime, new_entries_only: true}"
-		waits    = "waiting: Waiting for the campaign's hours: the message is due at "
+		waits    = "waiting: Waiting for the sending hours: the message is due at "
 		paris    = "08:00 (09:00 in Europe/Paris)."
-		missed   = "too_late: Qualifies only outside the campaign's hours: the rule is no longer met when they begin at " + paris
+		missed   = "too_late: Qualifies only outside the sending hours: the rule is no longer met when they begin at " + paris
 	)
 	for _, c := range []struct{ rule, story, now, want string }{
 		{long + hours, "03:00 Checkout", "04:00", waits + paris},

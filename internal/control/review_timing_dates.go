@@ -82,7 +82,8 @@ func (t *timingReview) reviewDates(d *audience.Definition, status *schedule.Stat
 	for _, r := range triggers {
 		hours := t.delivery(r).Hours
 		if whom := status.ClosedFor(hours); whom != "" && !schedule.SameHours(hours, d.EnterDuring) {
-			t.warnf(d, "choose a later end", "destination %s: the hours of channel %s stay closed for %s while %s runs, %s",
+			remedy := schedule.WithOriginalsEnd(schedule.LaterEnd, d, t.after)
+			t.warnf(d, remedy, "destination %s: the hours of channel %s stay closed for %s while %s runs, %s",
 				r.Name, r.Channel, whom, d.Audience, status.Text())
 		}
 	}
@@ -126,6 +127,7 @@ func (t *timingReview) reviewAnnouncement(d *audience.Definition, status *schedu
 	for _, r := range triggers {
 		sender := Sender{Destination: r.Name, Channel: r.Channel}
 		sender.Capacity, sender.Remedy = t.delivery(r).Capacity(status.Dates, d.EnterDuring)
+		sender.Remedy = schedule.WithOriginalsEnd(sender.Remedy, d, t.after)
 		a.Senders = append(a.Senders, sender)
 	}
 	t.Announcements = append(t.Announcements, a)

@@ -28,7 +28,7 @@ func (d *Delivery) Capacity(dates Dates, entering *audience.TimeOfDay) (messages
 	}
 	first := nextOpening(d.Hours, nextOpening(entering, dates.Start))
 	last := min(dates.end(), first+sendingMax.Milliseconds())
-	remedy = "choose a later end, or raise rate"
+	remedy = LaterEnd + ", or raise rate"
 	if expiry := first + d.MaxAge.Milliseconds(); d.MaxAge > 0 && expiry < last {
 		last, remedy = expiry, "raise max_age or rate"
 	}

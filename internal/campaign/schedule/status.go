@@ -4,6 +4,7 @@ package schedule
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
@@ -54,6 +55,28 @@ func Of(d *audience.Definition, all Definitions, now int64) *Status {
 		s.State = Scheduled
 	}
 	return &s
+}
+
+// LaterEnd begins the advice for an audience that ends too soon.
+const LaterEnd = "choose a later end"
+
+// WithOriginalsEnd adds to a remedy with [LaterEnd] which followed audiences have that end, because extending the
+// follower alone would change nothing.
+func WithOriginalsEnd(remedy string, d *audience.Definition, all Definitions) string {
+	status := Of(d, all, 0)
+	if status == nil || !strings.HasPrefix(remedy, LaterEnd) {
+		return remedy
+	}
+	var limiting []string
+	for _, original := range campaign.Originals(d, all) {
+		if _, end := original.Schedule.Bounds(); end == status.End {
+			limiting = append(limiting, string(original.Audience))
+		}
+	}
+	if len(limiting) == 0 {
+		return remedy
+	}
+	return fmt.Sprintf("%s; %s cannot outlast %s, which it follows", remedy, d.Audience, either(limiting))
 }
 
 // Is reports whether a status, which may be nil, has a state. An audience without dates is always running.

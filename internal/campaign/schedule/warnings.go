@@ -120,7 +120,7 @@ func (c *checker) checkDates() {
 			"%s never has members: its dates are outside those of %s, which it follows", c.d.Audience, c.d.Followed())
 	}
 	if whom := s.ClosedFor(c.d.EnterDuring); whom != "" {
-		c.warnf(c.d.EnterDuring.Place, "choose a later end, or longer hours",
+		c.warnf(c.d.EnterDuring.Place, WithOriginalsEnd(LaterEnd+", or longer hours", c.d, c.all),
 			"enter_during stays closed for %s while %s runs, %s", whom, c.d.Audience, s.Text())
 	}
 }

@@ -174,6 +174,34 @@ func TestReviewWarnsOfDatesThatLoseMessages(t *testing.T) {
 	r.review(mailCampaign("flash", vipRule+", schedule: {start: 2090-01-01, end: 2090-01-01}"))
 }
 
+func TestAdviceOfALaterEndNamesTheOriginalThatHasIt(t *testing.T) {
+	t.Parallel()
+	r := newTimingRig(t, channelWith("rate: 1/s, send_during: "+nineToNine),
+		"{audience: sale, "+vipRule+", schedule: {end: '2090-01-01T03:00'}}")
+	for end, want := range map[string]bool{"02:00": false, "03:00": true, "04:00": true} {
+		news := "{enter_during: {hour: {gte: 10}, tz: UTC}, " + announcement("start: 2090-01-01, end: '2090-01-01T" + end + "'")[1:]
+		request := r.dryRun(news, "{destination: news, audience: news, channel: mail, max_age: 3d}")
+		plan, err := r.Apply(t.Context(), control.Actor{}, request)
+		testutil.Must(t, err)
+		review, err := r.Review(t.Context(), plan)
+		testutil.Must(t, err)
+		remedies := []string{review.Announcements[0].Senders[0].Remedy}
+		for _, w := range review.Warnings {
+			if strings.Contains(w.Message, "closed for") {
+				remedies = append(remedies, w.Remedy)
+			}
+		}
+		if len(remedies) < 2 {
+			t.Errorf("until %s: got %v, want a warning of closed hours", end, review.Warnings)
+		}
+		for _, remedy := range remedies {
+			if got := strings.Contains(remedy, "news cannot outlast sale"); got != want {
+				t.Errorf("until %s: got %q; want it to name sale: %t", end, remedy, want)
+			}
+		}
+	}
+}
+
 func TestChangeOfAChannelsHoursAdvisesEachCampaign(t *testing.T) {
 	t.Parallel()
 	r := newTimingRig(t, channelWith("send_during: "+nineToNine),

@@ -120,7 +120,29 @@ func (s *sale) startNode(c program.NodeConfig) *program.Node {
 func (s *sale) secretFlag() string { return "--destination-secret=KEY=" + s.vendor.URL }
 
 func (s *sale) startSender(name string) *program.Node {
-	return s.startNode(program.NodeConfig{NATS: s.server.NATS, Flags: []string{"--name", name, s.secretFlag()}})
+	sender := s.startNode(program.NodeConfig{NATS: s.server.NATS, Flags: []string{"--name", name, s.secretFlag()}})
+	s.awaitWatchers()
+	return sender
+}
+
+// awaitWatchers waits until every node has found the record of gaps current. One that has not would take a jump of
+// the clock for an outage, and the triggers would hold their entries for five minutes.
+func (s *sale) awaitWatchers() {
+	s.Helper()
+	request := destination.CaughtUpRequest{Key: "luz"}
+	testutil.Eventually(s, func() error {
+		for range 30 { // a random node responds
+			got, err := node.Ask[destination.CaughtUp](s.Context(), s.client.Conn(), destination.SubjectCaughtUp, request, testutil.Timeout)
+			if err != nil {
+				return err
+			}
+			inGap := got.Gaps != nil && !got.Gaps.OpenSince.IsZero()
+			if got.Behind != "" || inGap {
+				return fmt.Errorf("got %q behind and the gaps %+v, want neither", got.Behind, got.Gaps)
+			}
+		}
+		return nil
+	})
 }
 
 func (s *sale) launch() {
@@ -151,6 +173,7 @@ func (s *sale) loseAndRestore(sender *program.Node) {
 
 	s.command("restore", file, "--data", data)
 	s.serve(program.NodeConfig{Data: data, Flags: []string{s.secretFlag()}})
+	s.awaitWatchers()
 	all, err := s.service.Statuses(s.Context())
 	testutil.Must(s, err)
 	for i := range all {

@@ -48,6 +48,7 @@ func (s *services) channelRecipient(ctx context.Context, r *destination.Recipien
 		slot := rules.Slot{Channel: unregisteredChannel, Message: campaign.TokenHash(token), Until: s.node.conn.Now().Add(unregisteredFor).UnixMilli()}
 		return s.reserveUser(ctx, user, slot, audience.CapCountMax)
 	}
+	to.HasAnnouncement = len(a.HasAnnouncement) > 0
 	to.Slot = (&reservation{services: s, request: r, user: user, admitted: a, announcement: announcement}).slot()
 	return to, nil
 }

@@ -60,6 +60,9 @@ func (a announcer) check(user string, want destination.Skip) *destination.Slot {
 	if to.Skip != want {
 		a.Fatalf("%s in %s of generation %s: got the reason %q, want %q", user, a.audience, a.generation, to.Skip, want)
 	}
+	if a.limit == 0 && to.Slot != nil && to.HasAnnouncement != to.Slot.Held {
+		a.Errorf("%s: got HasAnnouncement %t, want %t", user, to.HasAnnouncement, to.Slot.Held)
+	}
 	return to.Slot
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -263,5 +264,29 @@ func TestSignInCancelsADeferredMessageOnlyIfTheGuestHadIt(t *testing.T) {
 		b := n.replace(a, time.Hour)
 		n.wantSent(10*time.Second, "bob")
 		n.wantOutcome(b, "ann", "skipped merged")
+	})
+}
+
+// The devices' messages are unsent at their sign-ins. Ann's own was skipped as a duplicate, and the slot of
+// Bob's address is his phone's. Cy needs only his own.
+func TestGuestsAnnouncementReplacesTheDuplicateOfTheirAccount(t *testing.T) {
+	simulateNight(t, func(n *night) {
+		var owners sync.Map // by message: the key of its first check
+		n.recipient = func(r RecipientRequest) *Recipient {
+			owner, _ := owners.LoadOrStore(r.Message, string(r.Key))
+			if owner == "ann" {
+				return &Recipient{Skip: SkipDuplicateAddress}
+			}
+			return &Recipient{UserID: string(r.Key), HasAnnouncement: owner == "phone"}
+		}
+		n.start("a")
+		n.toggle("laptop", "phone", "tablet", "ann", "cy")
+		n.cause = usher.CauseRuleChanged // so that only the slot speaks for the phone's message
+		n.toggle("bob")
+		n.wantSent(3 * time.Second)
+		n.signIn("laptop", "ann")
+		n.signIn("phone", "bob")
+		n.signIn("tablet", "cy")
+		n.wantSent(time.Minute, "ann", "bob", "cy")
 	})
 }

@@ -2,6 +2,7 @@ package destination
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/usher-audiences/usher"
@@ -210,12 +211,47 @@ func (f *filter) continuation(ctx context.Context, d *delivery, entry *record) (
 		return left, err
 	case next != nil && next.UserID != "":
 		return verdict{send: next}, nil
+	}
+	displaced, err := f.displacesAnnouncement(ctx, d, last)
+	switch {
+	case err != nil:
+		return left, err
+	case displaced:
+		return verdict{send: last}, nil
 	case last != nil && last.UserID == "", time.Since(exit.stored) > 4*mergeWindow:
 		return left, nil // the first: a user whom the merged history disqualified
 	case last != nil && last.Type == usher.Entered:
 		return verdict{skip: SkipMerged}, nil // already a member, with a trigger of their own
 	}
 	return await(d, mergeWindow+time.Second, left), nil
+}
+
+// displacesAnnouncement reports whether a merged ID's unsent message must take the place of the user's own, which is
+// or will be skipped as a duplicate. own is the user's last transition, or nil.
+//
+// For example, Ann's laptop gets the slot of her address, and the vendor is down. If she then signs in there, and the
+// laptop's message yielded to her account's as usual, she would get neither.
+func (f *filter) displacesAnnouncement(ctx context.Context, d *delivery, own *record) (bool, error) {
+	isMember := own != nil && own.Type == usher.Entered && own.UserID != ""
+	if !isMember || f.cfg.Policy == nil || f.outcomes == nil {
+		return false, nil
+	}
+	request, _ := f.messageRequest(d, own) // a channel always needs it
+	to, err := f.recipient(ctx, request)
+	switch {
+	case err != nil:
+		return false, err
+	case to.Behind:
+		return false, errBehind
+	case to.HasAnnouncement:
+		return true, nil
+	}
+	f.outcomes.flush(ctx) // a request that was surely refused has released the slot
+	found, err := f.outcomes.find(ctx, []*record{own})
+	if errors.Is(err, errPageDamaged) {
+		return false, nil
+	}
+	return Skip(found[own.seq].Reason) == SkipDuplicateAddress, err
 }
 
 // mergeExit omits an exit that would remove a member from a receiver that treats

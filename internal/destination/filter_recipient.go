@@ -64,6 +64,8 @@ type Recipient struct {
 	Zone string `json:"-"`
 	// Slot is set on a channel with a limit, and for an announcement.
 	Slot *Slot `json:"-"`
+	// HasAnnouncement says that an earlier attempt has left the message with its announcement's slot of an address.
+	HasAnnouncement bool `json:"-"`
 	// Unregister is set on a channel. It records that the vendor no longer knows one of the recipient's tokens.
 	Unregister func(ctx context.Context, token string) error `json:"-"`
 }
@@ -93,16 +95,25 @@ func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (Reci
 	return r, cfg.Mode == preset.Trigger && (r.Entity || r.Require != "" || attributes || r.Policy != nil)
 }
 
+// messageRequest is [recipientRequest] for a delivery's message, which goes to the recipient of entry.
+func (f *filter) messageRequest(d *delivery, entry *record) (RecipientRequest, bool) {
+	r, needed := recipientRequest(f.cfg, f.attributes, &entry.summary)
+	if !needed {
+		return r, false
+	}
+	r.Message, r.Entered = f.messageID(d), d.At
+	if f.outcomes != nil {
+		r.Generation, r.Audience = generationOf(f.outcomes.name), entry.Audience
+	}
+	return r, true
+}
+
 // addressed decides on an entry that is still current, by the state of its recipient in some revision or a later one.
 func (f *filter) addressed(ctx context.Context, d *delivery, entry *record, revision uint64) (verdict, error) {
 	v, userID := verdict{send: entry}, entry.UserID
 	var zone string
-	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
-		request.Message, request.Entered = f.messageID(d), d.At
+	if request, needed := f.messageRequest(d, entry); needed {
 		request.Revision = revision
-		if f.outcomes != nil {
-			request.Generation, request.Audience = generationOf(f.outcomes.name), entry.Audience
-		}
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:

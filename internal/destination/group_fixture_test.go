@@ -45,6 +45,8 @@ type jobCluster struct {
 	first    uint64         // the sequence of the first transition
 	cause    usher.Cause    // of the next transitions; default: an event
 
+	recipient func(RecipientRequest) *Recipient // optional
+
 	mu    sync.Mutex
 	peers []string
 }
@@ -120,6 +122,9 @@ func (c *jobCluster) start(name string) *jobNode {
 		Self:  func() string { return name },
 		Open:  func(preset.Config) (preset.Sender, error) { return c.receiver, nil },
 		Recipient: func(_ context.Context, r RecipientRequest) (*Recipient, error) {
+			if c.recipient != nil {
+				return c.recipient(r), nil
+			}
 			return &Recipient{UserID: string(r.Key)}, nil
 		},
 	})

@@ -228,6 +228,9 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 	if t != nil && t.began.After(asked) {
 		return settings{} // info may be older than the term
 	}
+	if t != nil && t.began.Equal(asked) && t.pin != pinOf(info) {
+		return settings{} // likewise, if the clock has not advanced between the two
+	}
 	if t == nil || t.pin != pinOf(info) {
 		return s.standBy(info)
 	}

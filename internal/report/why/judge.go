@@ -78,9 +78,28 @@ func (f *facts) judge() verdict {
 
 // lastEntry returns the latest entry, or nil. At a sign-in, one of two ids has the outcome for both.
 func (f *facts) lastEntry() *destination.Delivery {
+	if d := f.announcedEntry(); d != nil {
+		return d
+	}
 	for i := range f.entries {
 		d := &f.entries[i]
 		if d.Reason != string(destination.SkipMerged) || i+1 == len(f.entries) || f.entries[i+1].Key == d.Key {
+			return d
+		}
+	}
+	return nil
+}
+
+// announcedEntry returns the entry with an announcement's message, if one of the person's ids has it and another was
+// skipped as its duplicate. Otherwise it returns nil.
+func (f *facts) announcedEntry() *destination.Delivery {
+	isDuplicate := func(d destination.Delivery) bool { return d.Reason == string(destination.SkipDuplicateAddress) }
+	if !slices.ContainsFunc(f.entries, isDuplicate) {
+		return nil
+	}
+	for i := range f.entries {
+		d := &f.entries[i]
+		if d.Outcome == destination.OutcomeDelivered || d.Outcome == destination.OutcomePending || d.Outcome == destination.OutcomeFailed {
 			return d
 		}
 	}

@@ -40,3 +40,15 @@ func TestNoMessageIsPromisedThatTheChannelWouldSkip(t *testing.T) {
 		}
 	}
 }
+
+func TestDuplicateOfAMergedIDDoesNotHideTheMessage(t *testing.T) {
+	t.Parallel()
+	duplicate := destination.Delivery{Key: "laptop", Outcome: destination.OutcomeSkipped, Reason: string(destination.SkipDuplicateAddress)}
+	sent := destination.Delivery{Key: "ann", Outcome: destination.OutcomeDelivered}
+	for want, entries := range map[string][]destination.Delivery{"ann": {duplicate, sent}, "laptop": {duplicate}} {
+		f := &facts{entries: entries}
+		if got := f.lastEntry(); string(got.Key) != want {
+			t.Errorf("of %+v: got the entry of %s, want that of %s", entries, got.Key, want)
+		}
+	}
+}

@@ -93,7 +93,9 @@ func ReadFile(path string, env Env) (*File, error) {
 	}
 	var d fileDocument
 	if err := yaml.Load(text, &d, yaml.WithKnownFields()); err != nil {
-		return nil, fmt.Errorf("%s: %s", path, regexp.MustCompile(` in type traitsync\.\w+`).ReplaceAllString(err.Error(), ""))
+		problem := regexp.MustCompile(` in type traitsync\.\w+`).ReplaceAllString(err.Error(), "")
+		problem = strings.ReplaceAll(problem, "traitsync.Newest", "newest: expected {rows: N, by: COLUMN}")
+		return nil, fmt.Errorf("%s: %s", path, problem)
 	}
 	if d.Removed != "" && d.Removed != "keep" && d.Removed != "unset" {
 		return nil, fmt.Errorf("%s: removed: %q: expected keep or unset", path, d.Removed)

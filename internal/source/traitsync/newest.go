@@ -6,7 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/source"
@@ -77,7 +79,7 @@ func (r *ranker) appendRank(to, object []byte) ([]byte, error) {
 	if text := string(jsonvalue.Unquoted(r.value(object))); text != "" && text != "null" {
 		at := positionOf(text)
 		if at.Kind == 0 {
-			return to, fmt.Errorf("column %s has neither an ISO date nor a number: correct it, or declare its type", r.field)
+			return to, fmt.Errorf("column %s has neither an ISO date nor a whole number: correct it, or declare its type", r.field)
 		}
 		if r.kind != 0 && at.Kind != r.kind {
 			return to, fmt.Errorf("column %s has both dates and numbers", r.field)
@@ -104,7 +106,11 @@ func (r *ranker) value(object []byte) []byte {
 }
 
 // positionOf reads a cursor's values, and the other dates that rules read, such as a time without seconds.
+// It reads no fraction, which a cursor rounds down: in a spreadsheet's 46418.75, that is the time of day.
 func positionOf(text string) source.Position {
+	if number, err := strconv.ParseFloat(text, 64); err == nil && number != math.Floor(number) {
+		return source.Position{}
+	}
 	if at := source.ParsePosition(text); at.Kind != 0 {
 		return at
 	}

@@ -69,6 +69,8 @@ func TestNewestRowsAreKeptInAnyOrder(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{`"9","100",null,"10","2"`, "1 3"},
 		{`5,5,5,5,5`, "3 4"},
+		{`"46418.75","46418.5","46418.25"`, "whole number"},
+		{`"3.0","2.0","1.0"`, "0 1"},
 		{`null,-1`, "0 1"},
 		{`"2027-01-02 09:30","2027-01-02T10:00:00+02:00","2027-01-03"`, "0 2"},
 		{`"2027-01-02","1/31/2027"`, "declare its type"},
@@ -97,6 +99,15 @@ func TestNewestRowsAreKeptInAnyOrder(t *testing.T) {
 		if again := s.run(t, l, Options{}); fmt.Sprint(kept...) != c.want || again.Updated != 0 {
 			t.Errorf("%s: got the rows %v and then %d updates, want %s and none", c.values, kept, again.Updated, c.want)
 		}
+	}
+}
+
+func TestFileWithANumberAsNewestShowsTheForm(t *testing.T) {
+	t.Parallel()
+	const text = "{from: p.csv, key: id, lists: {carts: {from: c.csv, key: id, newest: 5}}}"
+	_, err := ReadFile(sourcetest.File(t, "s.yaml", []byte(text)), nil)
+	if want := "{rows: N, by: COLUMN}"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 

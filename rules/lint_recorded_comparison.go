@@ -77,7 +77,11 @@ func (c *comparisonReading) prepare(same []*comparisonReading, named namedOperan
 	if c.of.ExactCase || len(c.written) == 0 || c.of.Operators[0].Version {
 		return
 	}
-	for _, r := range []reader{newSpellingReader(c, named), newPartReader(c), newBlankReader(c, same), newDateReader(c), newListReader(c)} {
+	readers := []reader{
+		newSpellingReader(c, named), newPartReader(c), newBlankReader(c, same),
+		newDateReader(c), newAfterDayReader(c), newListReader(c),
+	}
+	for _, r := range readers {
 		_, ofSpelling := r.(*spellingReader)
 		if ofSpelling || (r != nil && !c.inCEL) {
 			c.aspects = append(c.aspects, &aspect{reader: r})

@@ -118,3 +118,35 @@ func (r *dateReader) advise(m *misreading) bool {
 	}
 	return true
 }
+
+// afterDayReader takes gt with a day for "from the next day on". As text, every time of a day is greater than the
+// bare day. The author may mean that, so the finding is only a note.
+type afterDayReader struct {
+	nextDay string
+	meant   comparison
+}
+
+// newAfterDayReader returns nil unless the comparison has gt with a day.
+func newAfterDayReader(c *comparisonReading) reader {
+	for i, o := range c.of.Operators {
+		text, _ := o.Operand.(string)
+		day, err := time.Parse(time.DateOnly, text)
+		if o.Op != audience.OpGt || err != nil || day.Year() == 9999 { // the year 10000 would sort first
+			continue
+		}
+		nextDay := day.AddDate(0, 0, 1).Format(time.DateOnly)
+		operators := slices.Clone(c.of.Operators)
+		operators[i] = audience.Operator{Op: audience.OpGte, Operand: nextDay}
+		return &afterDayReader{nextDay: nextDay, meant: c.rewritten(operators)}
+	}
+	return nil
+}
+
+func (r *afterDayReader) means(x *value, now int64) bool { return r.meant.holds(x, now) }
+
+func (*afterDayReader) observe(*value, bool, bool, int64) {}
+
+func (r *afterDayReader) advise(m *misreading) bool {
+	m.stateFact("gt includes the times of that day, while gte: " + r.nextDay + " begins with the next")
+	return true
+}

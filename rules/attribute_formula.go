@@ -47,7 +47,7 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 		c.refuse(v.Place, "formula: %v", err)
 		return x
 	}
-	for _, d := range x.compileFormula(&celCompiler{env: env}, v.Formula) {
+	for _, d := range x.compileFormula(&celCompiler{env: env, level: c.rs.level}, v.Formula) {
 		c.refused = append(c.refused, c.formulaDiagnostic(d, v))
 	}
 	return x

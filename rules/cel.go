@@ -12,6 +12,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -64,6 +65,7 @@ func ParseResources(file string, src []byte, kinds []string) ([]*audience.Defini
 // celCompiler compiles the CEL expressions of one rule set, each text once.
 type celCompiler struct {
 	env   *cel.Env
+	level level.Level         // zero for the newest
 	tests map[string]*celTest // nil for an invalid expression
 }
 
@@ -109,7 +111,11 @@ func (c *celCompiler) check(text string) (*cel.Ast, audience.Diagnostics) {
 	if issues.Err() != nil {
 		return nil, celDiagnostics(issues)
 	}
-	return checked, celRefusals(checked.NativeRep().Expr())
+	root := checked.NativeRep().Expr()
+	if err := celfunc.CheckSumLevel(cmp.Or(c.level, level.Newest)); err != nil && celfunc.CallsSum(root) {
+		return nil, audience.Diagnostics{{Message: err.Error()}}
+	}
+	return checked, celRefusals(root)
 }
 
 func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -226,5 +227,37 @@ func TestParseReportsCELBesideOtherErrors(t *testing.T) {
 	if !errors.As(err, &told) || len(told) != 2 || told[0].Place.String() != "a.yaml:2:26" || !strings.Contains(told[0].Message, "'plan'") ||
 		told[0].Excerpt == "" || told[1].Place.String() != "a.yaml:3:1" {
 		t.Errorf("got\n%v\nwant what is wrong with plan, then with cooldwn", err)
+	}
+}
+
+func TestListSumWaitsForItsLevel(t *testing.T) {
+	t.Parallel()
+	const ofEvent = `{formula: "properties.prices.sum()"}`
+	const ofTrait = `{formula: "sum.sum()", with: {sum: {trait: prices}}}`
+	compile := func(at level.Level, text string) error {
+		defs, err := Parse("a.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = CompileAt(EvaluationVersion, at, 1, []audience.Versioned{{Definition: defs[0], Version: 1}})
+		return err
+	}
+	for _, text := range []string{
+		`{audience: a, when: {event: A, where: "properties.carts.exists(c, c.sum() > 1.0)"}}`,
+		`{audience: a, status: paused, when: {formula: "x.sum() > 1.0", with: {x: {trait: prices}}}}`,
+		`{audience: a, when: {max: ` + ofEvent + `, of: A, gt: 1}}`,
+		`{audience: a, when: {event: A}, goal: {event: B, within: 1d, sum: ` + ofEvent + `}}`,
+		`{audience: a, when: {event: A}, carry: {spent: ` + ofTrait + `}}`,
+		`{attribute: spent, value: ` + ofTrait + `}`,
+	} {
+		if err := compile(level.Newest, text); err != nil {
+			t.Errorf("%s: got %v, want no error", text, err)
+		}
+		if err := compile(level.Previous, text); err == nil || !strings.Contains(err.Error(), "sum() needs level 24") {
+			t.Errorf("%s before finalizing: got %v, want a refusal", text, err)
+		}
+		if err := compile(level.Previous, strings.ReplaceAll(text, ".sum()", ".sum")); err != nil {
+			t.Errorf("%s with a field named sum: got %v, want no error", text, err)
+		}
 	}
 }

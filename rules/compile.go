@@ -119,6 +119,7 @@ func compileListed(evaluation int, at level.Level, revision uint64, defs []audie
 			entry:          newEntryNodes(paths),
 			listed:         listed,
 		},
+		cel:      celCompiler{level: at},
 		zones:    audience.Zones{Level: at},
 		conds:    make(map[string]*draft),
 		matchers: make(map[string]*matcher),

@@ -44,6 +44,8 @@ func (library) CompileOptions() []cel.EnvOption {
 		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
 		cel.Function("join", cel.MemberOverload("list_join",
 			[]*cel.Type{cel.ListType(cel.DynType), cel.StringType}, cel.StringType, cel.BinaryBinding(join))),
+		cel.Function("sum", cel.MemberOverload("list_sum",
+			[]*cel.Type{cel.ListType(cel.DynType)}, cel.DoubleType, cel.UnaryBinding(sum))),
 		cel.Function("sha256", cel.Overload("sha256_string", []*cel.Type{cel.StringType}, cel.StringType, onText(hash))),
 		cel.Function("trim", cel.MemberOverload("string_trim", []*cel.Type{cel.StringType}, cel.StringType, onText(strings.TrimSpace))),
 		cel.Function("lowerAscii", cel.MemberOverload("string_lower_ascii", []*cel.Type{cel.StringType}, cel.StringType, onText(lowerASCII))),
@@ -60,6 +62,8 @@ func (library) CallCost(function, _ string, args []ref.Val, result ref.Val) *uin
 	case "sha256", "trim", "lowerAscii":
 		text, _ := args[0].(types.String)
 		return new(1 + uint64(len(text))/10)
+	case "sum":
+		return new(1 + 2*uint64(members(args[0], membersMax)))
 	case "join", "@bounded":
 		text, _ := result.(types.String)
 		return new(1 + uint64(len(text)+members(args[0], joinedMax))/20)
@@ -97,8 +101,8 @@ func onText(f func(string) string) cel.OverloadOpt {
 
 // hash returns SHA-256 in lower-case hexadecimal.
 func hash(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:])
+	digest := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(digest[:])
 }
 
 func lowerASCII(text string) string {

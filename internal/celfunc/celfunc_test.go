@@ -92,3 +92,30 @@ func TestCheckLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestSumIsExactAndSkipsWhatIsNoNumber(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"[0.1, 0.2].sum() == 0.3", "[1e20, 0.01, -1e20].sum() == 0.01", "[].sum() == 0.0",
+		"[1, 2u, '0.50', '', '007', null, true].sum() == 3.5",
+		"[{'total': 1.5}, {}].map(o, o.?total).sum() == 1.5",
+		"lists.range(1000).map(i, 0.1).sum() == 100.0",
+	} {
+		if got, err := holds(t, text); !got {
+			t.Errorf("%s: got false, %v; want true", text, err)
+		}
+	}
+	for text, want := range map[string]string{
+		"[{'total': 1.0}].sum()": "list of numbers",
+		"[[1.0]].sum()":          "list of numbers",
+		"text.sum()":             "no such overload",
+		"long.sum()":             "at most 1000",
+		"[1.0 / 0.0].sum()":      "finite",
+		"[1e308, 1e308].sum()":   "too large",
+		"[lists.range(200)].all(l, l.all(x, l.sum() > 0.0))": "cost limit",
+	} {
+		if _, err := holds(t, text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error with %q", text, err, want)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/campaign/schedule"
+	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
@@ -60,6 +61,9 @@ func ChannelResource() control.Kind {
 			spec.CheckLevel = checkHoursLevel
 			spec.Hours = cfg.Policy.Hours
 			spec.Warnings = append(spec.Warnings, schedule.HoursWarnings("send_during of channel "+cfg.Name, spec.Hours)...)
+		}
+		if callsSum(&joined) {
+			spec.CheckLevel = celfunc.CheckSumLevel // its level also has the hours
 		}
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))

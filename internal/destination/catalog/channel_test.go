@@ -204,3 +204,27 @@ func TestHoursAreStoredAndNeedFinalizing(t *testing.T) {
 		t.Errorf("before finalizing: got %v, want %v", err, level.ErrNotFinalized)
 	}
 }
+
+func TestListSumNeedsFinalizing(t *testing.T) {
+	t.Parallel()
+	const (
+		total   = "{total: {formula: 'string(data.prices.sum())'}}"
+		hook    = "destination: d, audience: a, "
+		channel = "channel: c, address: {trait: email}, consent: none, " + mailURL
+	)
+	for fields, kind := range map[string]control.Kind{
+		hook + mailURL + "map: ":                                      Resource(),
+		hook + mailURL + "headers: ":                                  Resource(),
+		hook + "url: 'https://mail.example/{total}', params: ":        Resource(),
+		hook + "channel: c, map: ":                                    Resource(),
+		channel + "map: ":                                             ChannelResource(),
+		channel + "send_during: {hour: {gte: 9}, tz: UTC}, headers: ": ChannelResource(),
+	} {
+		spec, err := kind.Parse("f", []byte("{"+fields+total+"}"))
+		testutil.Must(t, err)
+		if spec.CheckLevel == nil || !errors.Is(spec.CheckLevel(level.Previous), level.ErrNotFinalized) {
+			t.Fatalf("%s: got no refusal before finalizing, want one", fields)
+		}
+		testutil.Must(t, spec.CheckLevel(level.Newest))
+	}
+}

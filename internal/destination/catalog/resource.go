@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -37,6 +38,9 @@ func Resource() control.Kind {
 			spec.Audiences = append(spec.Audiences, cfg.Audience)
 		}
 		spec.Needs = needs(&cfg)
+		if callsSum(&cfg) {
+			spec.CheckLevel = celfunc.CheckSumLevel
+		}
 		spec.Warnings = warnings(&cfg, spec.JSON, audience.Place{File: file})
 		spec.Warnings = append(spec.Warnings, limitWarnings(Kind, cfg.Name, file, src)...)
 		spec.Fit = func(definitions control.Definitions) control.Fit { return fit(&cfg, definitions) }
@@ -88,6 +92,11 @@ func needs(cfg *preset.Config) (keys []usher.AudienceKey) {
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
+}
+
+func callsSum(cfg *preset.Config) bool {
+	encoder, _ := Encoder(*cfg) // Parse has reported any error
+	return slices.ContainsFunc(encoder.Formulas(), func(f mapping.Formula) bool { return f.CallsSum })
 }
 
 // warnings returns likely mistakes.

@@ -7,6 +7,8 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+
+	"github.com/usher-audiences/usher/internal/celfunc"
 )
 
 // Read is a formula's use of a carried field or an attribute.
@@ -31,6 +33,8 @@ type Formula struct {
 	ReadsUser bool
 	// ReadsType is set if the formula can tell an entry from an exit.
 	ReadsType bool
+	// CallsSum is set if it calls a list's sum(), which older releases lack.
+	CallsSum bool
 
 	compiled *formula
 }
@@ -53,6 +57,7 @@ func (f *Formula) Value(in *Input) (any, error) {
 // describe finds the inputs that a checked expression reads.
 func describe(f *formula, checked *ast.AST) Formula {
 	out, data, attributes := Formula{Path: f.path, compiled: f}, map[string]bool{}, map[string]bool{}
+	out.CallsSum = celfunc.CallsSum(checked.Expr())
 	users := []string{"key", "userId", "anonymousId"}
 	isUser := userIdentifiers(checked)
 	ast.PreOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {

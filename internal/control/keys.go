@@ -48,6 +48,9 @@ func (s *Service) CreateKey(ctx context.Context, actor Actor, name string, publi
 		WriteKey: key, Defaults: defaultNotes(key, defaults, existing),
 		Warnings: s.keyWarnings(ctx, &bus.WriteKey{Background: defaults.Background}, key),
 	}
+	if marksIdentify(key) {
+		saved.Warnings = append(saved.Warnings, s.backgroundWarnings(ctx)...)
+	}
 	entry := oneItem("keys.create", Item{Kind: kindKey, Name: name, Change: Added}, "server key")
 	if public {
 		entry.Detail = "public key"
@@ -83,6 +86,9 @@ func (s *Service) UpdateKey(ctx context.Context, actor Actor, name string, edit 
 		}
 	}
 	saved := &SavedKey{WriteKey: &keys[0], Warnings: s.keyWarnings(ctx, &old, &keys[0])}
+	if marksIdentify(saved.WriteKey) && !marksIdentify(&old) {
+		saved.Warnings = append(saved.Warnings, s.backgroundWarnings(ctx)...)
+	}
 	if entry.Detail == "" {
 		return saved, nil
 	}

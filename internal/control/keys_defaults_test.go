@@ -69,3 +69,33 @@ func TestOnlyNewKeysOfAFinalizedInstallationGetDefaults(t *testing.T) {
 		t.Errorf("a list that replaces identify: got %q, want a warning", mail.Warnings)
 	}
 }
+
+func TestKeyThatMarksIdentifyNamesTheRulesItCanChange(t *testing.T) {
+	t.Parallel()
+	f := install(t)
+	_, err := f.Apply(t.Context(), ann(), f.request(`
+- {audience: counted, when: {type: identify}}
+- {audience: ordered, when: {sequence: [{type: identify}, {event: A}]}}
+- {attribute: plan, value: {last: traits.plan, of: {type: identify}}}
+- {audience: on-site, when: {session: events, gte: 1}}
+- {audience: same-window, when: {type: identify, within: 1d}}
+- {audience: same-event, when: {event: A}}`))
+	testutil.Must(t, err)
+	created := strings.Join(f.createKey("job", false, keepDefaults, "background, dropEchoes").Warnings, "\n")
+	for name, want := range map[string]bool{"counted": true, "ordered": true, "plan": true, "on-site": true, "same-": false} {
+		if strings.Contains(created, name) != want {
+			t.Errorf("got %q, want %s named: %t", created, name, want)
+		}
+	}
+	plain := f.createKey("plain", false, func(key *bus.WriteKey) { key.Background = nil }, "dropEchoes")
+	if len(plain.Warnings) > 0 {
+		t.Errorf("without background calls: got %q, want nothing", plain.Warnings)
+	}
+	for i, want := range []string{created, ""} {
+		saved, err := f.UpdateKey(t.Context(), ann(), "plain", func(key *bus.WriteKey) { key.Background = []string{"*"} })
+		testutil.Must(t, err)
+		if got := strings.Join(saved.Warnings, "\n"); got != want {
+			t.Errorf("update %d: got %q, want %q", i, got, want)
+		}
+	}
+}

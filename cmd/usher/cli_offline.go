@@ -1,8 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -52,6 +56,49 @@ func (o *offlineFlags) sayIgnored(term *terminal, cmd *cobra.Command) {
 			term.say("warning: --%s has no effect without --log", name)
 		}
 	}
+}
+
+// ignoreSyncVariables drops a USHER_KEY or USHER_FORMAT that cannot describe a log of JSON Lines, and so was set for
+// usher sync. Variables that suit the log still apply.
+func (o *offlineFlags) ignoreSyncVariables(term *terminal, cmd *cobra.Command) {
+	isVariable := func(flag string) bool {
+		f := cmd.Flags().Lookup(flag)
+		return f.Annotations[fromVariable] != nil && f.Value.String() != ""
+	}
+	if !isVariable("key") && !isVariable("format") {
+		return
+	}
+	fields := o.peekFields(term)
+	if len(fields) == 0 {
+		return
+	}
+	if isVariable("format") && !strings.HasPrefix(o.Format, "json") {
+		term.say("ignoring USHER_FORMAT because the log is JSON Lines")
+		o.Format = ""
+	}
+	if isVariable("key") && fields.HaveOtherKey(o.events.UserID) {
+		term.say("ignoring USHER_KEY because the log has no field %s", o.events.UserID)
+		o.events.UserID = ""
+	}
+}
+
+// peekFields is [eventlog.PeekFields] for a log in a file or on standard input, which it leaves readable.
+func (o *offlineFlags) peekFields(term *terminal) eventlog.Fields {
+	if o.log == "-" {
+		var start bytes.Buffer
+		fields := eventlog.PeekFields(io.TeeReader(term.in, &start))
+		term.in = io.MultiReader(&start, term.in)
+		return fields
+	}
+	if info, err := os.Stat(o.log); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return nil
+	}
+	file, err := os.Open(o.log)
+	if err != nil {
+		return nil // the log's reader reports it
+	}
+	defer file.Close()
+	return eventlog.PeekFields(file)
 }
 
 // open opens the log for the conditions of a rule set.

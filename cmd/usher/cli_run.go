@@ -176,9 +176,13 @@ func flagsFrom(cmd *cobra.Command, term *terminal, source string, lookup func(st
 		if err := cmd.Flags().Set(f.Name, value); err != nil {
 			failed = usagef("%s=%q in %s: %w", name, value, source, err)
 		}
+		_ = cmd.Flags().SetAnnotation(f.Name, fromVariable, []string{source}) // the flag exists
 	})
 	return failed
 }
+
+// fromVariable is the annotation of a flag that a variable has set, and not the command line.
+const fromVariable = "usher_from_variable"
 
 // alternatives is the annotation that lists the flags which replace a flag.
 const alternatives = "usher_alternatives"

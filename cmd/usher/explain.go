@@ -62,6 +62,7 @@ the user's rejected messages of the last hour are noted on standard error.`,
 				return err
 			}
 			flags.sayIgnored(term, cmd)
+			flags.ignoreSyncVariables(term, cmd)
 			x, err := explain(cmd.Context(), term, &flags, membership.AudienceKey(args[0]), membership.UserKey(args[1]))
 			if err != nil {
 				return flags.withRemedy(err)

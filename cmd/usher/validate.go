@@ -42,6 +42,7 @@ A log of which every line is rejected is an error.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.budget.Explicit = cmd.Flags().Changed("budget")
 			flags.sayIgnored(term, cmd)
+			flags.ignoreSyncVariables(term, cmd)
 			return validate(cmd.Context(), term, &flags, args)
 		},
 	}

@@ -46,6 +46,7 @@ type Named struct {
 	Last       *Event     `json:"last" nullable:"false"`
 	Sampled    int        `json:"sampled,omitempty" doc:"events on which people and properties are based; they are estimates if this is less than count"`
 	SpellingOf string     `json:"spellingOf,omitempty" doc:"the most frequent spelling of the name, if that is another"`
+	Entity     string     `json:"entity,omitempty" doc:"the entity whose traits these updates set; empty for users"`
 
 	seen   []place // every counted event
 	people map[membership.UserKey]struct{}
@@ -110,12 +111,18 @@ const (
 	rejectedBodyMax = 200
 )
 
-// Catalog summarizes the events received since an instant.
+// Catalog summarizes the events received since an instant. It takes every key for a user's.
 func (j *Journal) Catalog(ctx context.Context, from time.Time) (*Catalog, error) {
+	return j.CatalogByScope(ctx, from, nil)
+}
+
+// CatalogByScope is [Journal.Catalog], with the trait updates of each entity apart from those of users.
+func (j *Journal) CatalogByScope(ctx context.Context, from time.Time, scopes membership.Scopes) (*Catalog, error) {
 	if err := j.census.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	defer j.census.turn.Release(1)
+	j.census.setScopes(scopes)
 	spans, scale, err := j.count(ctx, from)
 	if err != nil {
 		return nil, err
@@ -155,14 +162,16 @@ func (c *Catalog) group(spans []*span) []*Named {
 			}
 			n := byName[ev.name]
 			if n == nil {
-				n = &Named{Type: ev.name.Value().typ, Name: ev.name.Value().name}
+				row := ev.name.Value()
+				n = &Named{Type: row.typ, Name: row.name, Entity: row.entity}
 				byName[ev.name] = n
 			}
 			n.seen = append(n.seen, place{s, ev})
 		}
 	}
 	frequent := func(a, b *Named) int {
-		return cmp.Or(cmp.Compare(len(b.seen), len(a.seen)), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
+		return cmp.Or(cmp.Compare(len(b.seen), len(a.seen)),
+			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Entity, b.Entity))
 	}
 	var named, paths []*Named
 	for _, n := range slices.SortedFunc(maps.Values(byName), frequent) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -27,11 +28,15 @@ const (
 )
 
 // eventName identifies a row of the catalog.
-type eventName struct{ typ, name string }
+type eventName struct{ typ, name, entity string }
 
 // nameOf interns an event's name. One that is too long to be listed is cut, to bound the cache.
-func nameOf(ev *Event) unique.Handle[eventName] {
-	return unique.Make(eventName{ev.Type, ev.Name[:min(len(ev.Name), catalogNameBytesMax+1)]})
+func nameOf(ev *Event, scopes membership.Scopes) unique.Handle[eventName] {
+	row := eventName{typ: ev.Type, name: ev.Name[:min(len(ev.Name), catalogNameBytesMax+1)]}
+	if ev.Type == "traits" || ev.Type == "identify" {
+		row.entity = scopes.Of(ev.Key)
+	}
+	return unique.Make(row)
 }
 
 // countedEvent is one event in a log, without its user or body.
@@ -74,6 +79,14 @@ func (s *span) size() uint64 { return s.to - s.from + 1 }
 type census struct {
 	turn   *semaphore.Weighted // held by the request that uses blocks
 	blocks map[blockID]*block
+	scopes membership.Scopes // by which the events in blocks were named
+}
+
+// setScopes empties the cache if an entity has been declared or deleted. The caller holds the turn.
+func (c *census) setScopes(scopes membership.Scopes) {
+	if !slices.Equal(c.scopes, scopes) {
+		c.scopes, c.blocks = slices.Clone(scopes), nil
+	}
 }
 
 func newCensus() *census { return &census{turn: semaphore.NewWeighted(1)} }
@@ -162,7 +175,7 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 		return j.read(ctx, subject.LogStream(s.partition), s.next, s.to, func(m *jetstream.RawStreamMsg) {
 			s.next = m.Sequence + 1
 			if ev := j.event(s.partition, m); ev != nil {
-				s.events = append(s.events, countedEvent{nameOf(ev), m.Sequence, ev.At})
+				s.events = append(s.events, countedEvent{nameOf(ev, j.census.scopes), m.Sequence, ev.At})
 			}
 		})
 	})

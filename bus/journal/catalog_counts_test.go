@@ -1,13 +1,16 @@
 package journal
 
 import (
+	"maps"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 func TestCensusCutsLongNames(t *testing.T) {
 	t.Parallel()
-	name := nameOf(&Event{Type: "track", Name: strings.Repeat("x", 30_000)})
+	name := nameOf(&Event{Type: "track", Name: strings.Repeat("x", 30_000)}, nil)
 	var c Catalog
 	listed := c.group([]*span{{block: &block{events: []countedEvent{{name: name}}}}})
 	if size := len(name.Value().name); size != catalogNameBytesMax+1 || len(listed) != 0 || c.Omitted != 1 {
@@ -50,5 +53,29 @@ func TestCensusSampleIsEvenAndStable(t *testing.T) {
 	}
 	if unread > 30 || len(c.blocks) != len(chosen) {
 		t.Errorf("after 1%% of the period, %d of %d blocks are new", unread, len(c.blocks))
+	}
+}
+
+func TestCensusKeepsScopesApart(t *testing.T) {
+	t.Parallel()
+	scopes := membership.Scopes{"product"}
+	read := new(block)
+	for _, key := range []membership.UserKey{"ann", "crm:7", "product:boot"} {
+		read.events = append(read.events, countedEvent{name: nameOf(&Event{Type: "traits", Key: key}, scopes)})
+	}
+	got := make(map[string]int)
+	for _, n := range new(Catalog).group([]*span{{block: read}}) {
+		got[n.Entity] = len(n.seen)
+	}
+	if want := map[string]int{"": 2, "product": 1}; !maps.Equal(got, want) {
+		t.Errorf("got the updates %v, want %v", got, want)
+	}
+	c := newCensus()
+	for request, want := range []int{0, 1} { // the entity is new to the first
+		c.blocks = map[blockID]*block{{}: read}
+		c.setScopes(scopes)
+		if len(c.blocks) != want {
+			t.Errorf("request %d: got %d cached blocks, want %d", request, len(c.blocks), want)
+		}
 	}
 }

@@ -59,7 +59,11 @@ func (s *services) catalog(ctx context.Context, body []byte) (any, error) {
 	if r.Over == 0 {
 		r.Over = int(time.Hour.Seconds())
 	}
-	return s.logs.Catalog(ctx, time.Now().Add(-time.Duration(r.Over)*time.Second))
+	manifest, _, err := s.node.Conn().Definitions().Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.logs.CatalogByScope(ctx, time.Now().Add(-time.Duration(r.Over)*time.Second), manifest.Scopes())
 }
 
 func (s *services) events(ctx context.Context, body []byte) (any, error) {

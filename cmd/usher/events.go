@@ -82,7 +82,11 @@ func printCatalog(term *terminal, c *journal.Catalog) {
 	term.say("%s since %s%s", count(c.Messages, "message"), membership.FormatTime(c.From), about)
 	for i := range c.Events {
 		n := &c.Events[i]
-		term.print("%8d  %s, users: %s%d", n.Count, eventName(&journal.Event{Type: n.Type, Name: n.Name}), least, n.People)
+		name, keys := eventName(&journal.Event{Type: n.Type, Name: n.Name}), "users"
+		if n.Entity != "" {
+			name, keys = name+" of "+n.Entity, "entities"
+		}
+		term.print("%8d  %s, %s: %s%d", n.Count, name, keys, least, n.People)
 		for j := range n.Properties {
 			p := &n.Properties[j]
 			term.print("            %-*s %s, in %.0f %%: %s", keyWidth, p.Name, p.Kind, 100*p.Share, formatPropertyValues(p))

@@ -87,7 +87,7 @@ func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key mem
 // liftProgress returns a function that prints progress every two seconds.
 func liftProgress(term *terminal) func(measure.Progress) {
 	say := term.sayEvery(2 * time.Second)
-	return func(p measure.Progress) { say("read %d of about %d users", p.Scanned, p.Total) }
+	return func(p measure.Progress) { say("read %d of about %d stored records", p.Scanned, p.Total) }
 }
 
 // sayEndedMeasurements prints the last results of measurements that a change ends. A report

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	traitSampleMax = 5000 // snapshots
+	traitSampleMax = 5000    // users
+	traitScanMax   = 100_000 // snapshots, with those of entities
 	traitNamesMax  = 200
 )
 
@@ -31,14 +32,19 @@ func (con *Console) storedTraits(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	scopes, counts, visited := manifest.Scopes(), make(map[string]int), 0
+	scopes, counts := manifest.Scopes(), make(map[string]int)
+	var visited, users int
 	err = conn.EachSnapshot(ctx, ends, func(key membership.UserKey, data []byte) error {
 		visited++
-		if visited > traitSampleMax {
+		if users == traitSampleMax || visited > traitScanMax {
 			return errSampled
 		}
+		if scopes.Of(key) != "" {
+			return nil
+		}
+		users++
 		state, _ := partition.DecodeSnapshotState(data) // an unusable snapshot has no traits
-		if traits, unusable := session.DecodeTraits(state); unusable == nil && scopes.Of(key) == "" {
+		if traits, unusable := session.DecodeTraits(state); unusable == nil {
 			for name := range traits {
 				counts[name]++
 			}

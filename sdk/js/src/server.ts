@@ -107,10 +107,15 @@ function decodeRudderStack(value: string): string {
   }
 }
 
+/** The name of Snowplow's cookie ends in a hash of its domain. The ID is the first of its dotted fields. */
+function snowplowIds(cookies: string): string[] {
+  return cookies.split(';').flatMap((pair) => /^_sp_id\.\w+=([^.]*)/.exec(pair.trim())?.[1] ?? [])
+}
+
 /**
- * Returns the anonymous ID from a Cookie header: that of this package, or else of Segment's, Hightouch's or RudderStack's
- * SDK. A visitor can edit it to name a customer, so only a UUID is accepted. User IDs may be UUIDs too: pass it to
- * `lookUp` as `{ anonymousId }`.
+ * Returns the anonymous ID from a Cookie header: that of this package, or else of the SDK of Segment, Hightouch,
+ * RudderStack, Jitsu or Snowplow. A visitor can edit it to name a customer, so only a UUID is accepted. User IDs may
+ * be UUIDs too: pass it to `lookUp` as `{ anonymousId }`.
  */
 export function anonymousId(cookies: string | null | undefined): string | undefined {
   const ids = [
@@ -118,6 +123,8 @@ export function anonymousId(cookies: string | null | undefined): string | undefi
     ...cookieValues(cookies, 'ajs_anonymous_id').map(unquote),
     ...cookieValues(cookies, 'htjs_anonymous_id').map(unquote),
     ...cookieValues(cookies, 'rl_anonymous_id').map(decodeRudderStack),
+    ...cookieValues(cookies, '__eventn_id').map(unquote),
+    ...snowplowIds(cookies ?? ''),
   ]
   return ids.find((id) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id))
 }

@@ -185,8 +185,11 @@ export function createTracker(base: string, query: string, options: Options, hos
     noteCookie()
     if (seen.userId !== before.userId) outdated = true
     if (!before.anonymousId || before.anonymousId === seen.anonymousId) return
-    if (seen.anonymousId) connection.followLogout()
-    else refuse(before)
+    if (seen.anonymousId) return connection.followLogout()
+    if (options.cookieDomain) {
+      connection.warn('cookie deleted, so events are not sent: if the visitor still consents, call consent(true)')
+    }
+    refuse(before)
   }
 
   // A cached page can get a call, because the site's pageshow listener may run before the client's.

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import { createServer, request as forward } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { jitsuAnalytics } from '@jitsu/js'
 import { type BrowserContext, expect, type Page, test } from '@playwright/test'
 import { build, type Rolldown } from 'vite'
 import { anonymousId, renewCookie } from '../../../../sdk/js/src/server'
@@ -179,6 +180,21 @@ test('a withdrawal stops other open subdomains, which write no new cookie', asyn
   expect(sent.map((call) => call.event)).not.toContain('Refused')
 })
 
+test('a page whose cookie was cleared says once how to resume', async ({ context }) => {
+  const warnings: string[] = []
+  context.on('console', (message) => message.text().includes('cookie deleted') && warnings.push(message.text()))
+  const page = await open(context, 'www', `usher.identify('cy'); usher.reset(); usher.page()`)
+  expect(warnings).toEqual([])
+  for (const event of ['Resumed', 'Resumed Again']) {
+    await context.clearCookies()
+    await expect.poll(() => page.evaluate('document.cookie')).toBe('')
+    await page.evaluate(`usher.identify('di'); usher.track('Lost'); usher.consent(true); usher.track('${event}')`)
+    await expect.poll(() => sent.map((call) => call.event)).toContain(event)
+  }
+  expect(sent.map((call) => call.event)).not.toContain('Lost')
+  expect(warnings).toEqual([expect.stringContaining('consent(true)')])
+})
+
 test("a withdrawal deletes a host's cookie from before the option", async ({ context }) => {
   await open(context, 'www', 'usher.page()', {}).then((page) => page.close())
   await open(context, 'www', 'usher.consent(false)', { cookieDomain, waitForConsent: true })
@@ -227,7 +243,44 @@ for (const [vendor, { file, load }] of Object.entries(vendors)) {
   })
 }
 
+// The browser client does not follow these, but a server reads their cookies.
+const trackers = {
+  Jitsu: {
+    file: '@jitsu/js/dist/jitsu.es.js',
+    track: `vendor.jitsuAnalytics({ host: gateway, writeKey: writeKey + ':x' }).track('Product Added')`,
+  },
+  Snowplow: {
+    file: '@snowplow/browser-tracker/dist/index.umd.min.js',
+    track: `snowplowBrowserTracking.newTracker('usher', gateway + '/' + writeKey)
+      snowplowBrowserTracking.trackStructEvent({ category: 'cart', action: 'Product Added' })`,
+  },
+}
+
+for (const [vendor, { file, track }] of Object.entries(trackers)) {
+  test(`a server finds the guest of ${vendor}'s SDK, after those of other SDKs`, async ({ page }) => {
+    await page.goto(`http://127.0.0.1:${port}/`)
+    await page.route('**/vendor.js', (route) => route.fulfill({ path: `node_modules/${file}` }))
+    await page.evaluate(`const writeKey = '${publicKey}', gateway = '${gateway}'
+      import('/vendor.js').then((vendor) => { ${track} })`)
+    await expect.poll(() => guestOf(page)).toHaveLength(36)
+    await members('cart').toContain(await guestOf(page))
+
+    const other = randomUUID()
+    expect(anonymousId(`${await page.evaluate('document.cookie')}; ajs_anonymous_id=${other}`)).toBe(other)
+  })
+}
+
+test("a job with Jitsu's SDK opens no session if it sets context.active", async () => {
+  const options = { host: gateway, writeKey: `${serverKey}:x` }
+  await jitsuAnalytics({ ...options, defaultPayloadContext: { active: false } }).identify('asleep', { tier: 'gold' })
+  await jitsuAnalytics(options).identify('unmarked', { tier: 'gold' })
+  await members('on-site').toContain('unmarked')
+  await members('gold').toContain('asleep')
+  await members('on-site').not.toContain('asleep')
+})
+
 test("a vendor's cookie cannot name a customer", () => {
   const edited = [`rl_anonymous_id=RS_ENC_v3_${btoa('"ann"')}`, 'rl_anonymous_id=%', 'htjs_anonymous_id=ann']
-  expect(edited.map(anonymousId)).toEqual([undefined, undefined, undefined])
+  edited.push('__eventn_id=ann', `_sp_id.1fff=ann.1.1.1..${randomUUID()}`)
+  expect(edited.filter(anonymousId)).toEqual([])
 })

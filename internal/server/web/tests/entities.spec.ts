@@ -100,6 +100,7 @@ test('the same product three times, a path prefix, and values that no recent eve
   await click(page, 'session property')
   await click(page, 'pages', 'device.type')
   await click(page, 'is at least 3')
+  await expect(definition(page)).toContainText('an iPad reads as a desktop')
   await page.getByLabel('Comparison').selectOption('eq')
   await click(page, 'tv')
   expect((await drafted(page)).when.all).toEqual([

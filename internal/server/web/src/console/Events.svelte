@@ -29,7 +29,7 @@
 
   let catalog = $state.raw<Catalog>()
   const about = $derived(catalog?.estimated ?? false)
-  const called = (n: { type: string; name?: string }) => `${n.type} ${n.name ?? ''}`
+  const called = (n: { type: string; name?: string; entity?: string }) => `${n.type} ${n.name ?? ''}${n.entity ?? ''}`
   const chosen = $derived(catalog?.events.find((n) => called(n) === route.query.get('name')) ?? catalog?.events[0])
 
   /** Of each name the properties, those first that tell most events apart. */
@@ -64,7 +64,7 @@
       {#each catalog.events as n (called(n))}
         <li>
           <button aria-pressed={n === chosen} onclick={() => route.set('name', called(n))}>
-            <span class="one-line" title={nameOf(n)}><b>{nameOf(n)}</b> {n.name && n.type !== 'track' ? n.type : ''}</span><span class="figure">{about ? '≈ ' : ''}{number(n.count)}</span><Curve values={n.curve} plain />
+            <span class="one-line" title={nameOf(n)}><b>{nameOf(n)}</b> {n.entity ?? (n.name && n.type !== 'track' ? n.type : '')}</span><span class="figure">{about ? '≈ ' : ''}{number(n.count)}</span><Curve values={n.curve} plain />
           </button>
         </li>
       {/each}

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { condition, type Named, type Property } from './catalog'
   import Curve from './Curve.svelte'
+  import { counted } from './nouns'
   import { nameOf } from './person'
   import { live } from './live.svelte'
   import { audience, beginning, person } from './route.svelte'
@@ -46,7 +47,7 @@
 
 <section class="card" aria-label={nameOf(n)}>
   <h2>{nameOf(n)} <span class="quiet">{n.type}</span></h2>
-  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'event' : 'events'} from {sampled ? 'at least ' : ''}{number(n.people)} {n.people === 1 ? 'user' : 'users'} in {roughly(over)}, currently {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} per minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
+  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'event' : 'events'} from {sampled ? 'at least ' : ''}{counted(n.people, n.entity)} in {roughly(over)}, currently {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} per minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
   {#if call}
     <p class="ways">
       <a class="button main" href={beginning(call, n.name!, where)}>New audience from this event</a>

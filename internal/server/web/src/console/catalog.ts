@@ -8,6 +8,9 @@ export type Named = Schemas['JournalNamed']
 
 export type Property = Schemas['JournalProperty']
 
+/** Whether these messages set the traits of an entity or, without one, of users. */
+export const setsTraits = (n: Named, entity?: string): boolean => (n.type === 'traits' || n.type === 'identify') && n.entity === entity
+
 /** A value as YAML has it within braces. */
 const written = (v: unknown) => (typeof v === 'string' && /^[a-z]\w*([ -]\w+)*$/i.test(v) && !/^(true|false|null|yes|no|on|off|y|n)$/i.test(v) ? v : JSON.stringify(v))
 

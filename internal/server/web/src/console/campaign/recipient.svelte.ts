@@ -3,6 +3,7 @@
 import { stringify } from 'yaml'
 import type { Schemas } from '../api'
 import { ask, question } from '../ask'
+import { setsTraits } from '../catalog'
 import type { Choice, Row } from '../destinations/form'
 import { listAll, rest } from '../rest'
 
@@ -25,7 +26,7 @@ const formulaOf = (value: Value): string => `user.?${value.name}`
 async function recentTraits(signal?: AbortSignal): Promise<string[]> {
   let found = await question('catalog', {}, signal)
   if (found.messages <= quietMax) found = await question('catalog', { over: 3 * 86_400 }, signal)
-  const updates = found.events.filter((n) => n.type === 'traits' || n.type === 'identify')
+  const updates = found.events.filter((n) => setsTraits(n))
   return updates.flatMap((n) => n.properties.map((p) => p.name))
 }
 

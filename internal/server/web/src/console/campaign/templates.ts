@@ -1,7 +1,7 @@
 // The campaigns that the launch page offers, fitted to a site's events.
 
 import { stringify } from 'yaml'
-import type { Named } from '../catalog'
+import { type Named, setsTraits } from '../catalog'
 import { type Cart, cartContents, notInVisit, productsLeft } from '../rule/cart'
 import { copies } from '../rule/copies'
 import type { Entity } from '../rule/entities'
@@ -97,7 +97,7 @@ export class Site {
 
   /** Returns the first of some traits that has arrived lately, or else that stored users have. */
   trait(candidates: string[]): string | undefined {
-    const updates = this.seen.filter((n) => n.type === 'traits' || n.type === 'identify')
+    const updates = this.seen.filter((n) => setsTraits(n))
     const recent = candidates.find((name) => updates.some((n) => n.properties.some((p) => p.name === name)))
     return recent ?? candidates.find((name) => this.storedTraits.includes(name))
   }

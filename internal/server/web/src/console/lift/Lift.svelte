@@ -80,10 +80,10 @@
   {#if running}
     <p class="progress quiet">
       {#if progress?.total}
-        <progress aria-label="Users scanned" max={progress.total} value={progress.scanned}></progress>
-        {number(progress.scanned)} of {count(progress.total, 'user')}
+        <progress aria-label="Records scanned" max={progress.total} value={progress.scanned}></progress>
+        {number(progress.scanned)} of {count(progress.total, 'stored record')}
       {:else}
-        <progress aria-label="Users scanned"></progress>
+        <progress aria-label="Records scanned"></progress>
       {/if}
     </p>
   {/if}

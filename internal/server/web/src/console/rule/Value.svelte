@@ -5,7 +5,7 @@
   import { catalog, type Properties, values } from './catalog.svelte'
   import { addFilter, advisable, comparesText, formatOperand, forVersions, isEditable, isNumeric, isTypable, needsYaml, operatorsFor, operatorsOf, parseOperand, setBeside, setOperator, subjectOf, suggestions, takesDay, takesDuration, takesList, testsPresence } from './comparison'
   import { dayOf, dayOperand, isDated } from './dates'
-  import { viewedField } from './device'
+  import { userAgentCaveat, viewedField } from './device'
   import type { Draft } from './draft.svelte'
   import Duration from './Duration.svelte'
   import { isColumn, setColumnOperator } from './models'
@@ -35,6 +35,7 @@
   let loading = $state(false)
   const seen = $derived(properties.get(property) ?? stored)
   const viewed = $derived(inWhere ? undefined : viewedField(condition))
+  const caveat = $derived(viewed?.view === 'screen' || 'trait' in condition ? '' : userAgentCaveat(property))
   const versioned = $derived(plain(draft.doc, [...path, 'version']) === true)
   const accepted = $derived(versioned ? forVersions : operatorsFor(inWhere ? {} : condition))
   const dated = $derived(seen !== undefined && accepted.includes('after') && isDated(seen))
@@ -164,6 +165,7 @@
       </p>
     {:else if seen}<p class="quiet">Values seen: {values(seen)}</p>
     {:else if loading}<p class="quiet" aria-busy="true">Looking for values…</p>{/if}
+    {#if caveat}<p class="quiet">{caveat}</p>{/if}
   </form>
 {/if}
 

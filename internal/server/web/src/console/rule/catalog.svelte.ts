@@ -1,6 +1,6 @@
 import type { Schemas } from '../api'
 import { question } from '../ask'
-import type { Named, Property } from '../catalog'
+import { type Named, type Property, setsTraits } from '../catalog'
 import { describeModels } from '../sources/models'
 import { copies } from './copies'
 import type { Entity } from './entities'
@@ -20,7 +20,7 @@ class Catalog {
   modelsTrouble = $state('') // why they could not be read
   /** The entity of the definition that is being edited. Suggestions are limited to what it receives. */
   entity = $state.raw<Entity>()
-  readonly traits = $derived(byName(this.seen.filter((n) => (this.entity ? this.entity.groups && n.type === 'group' : n.type === 'traits' || n.type === 'identify')).flatMap((n) => n.properties)))
+  readonly traits = $derived(byName(this.seen.filter((n) => setsTraits(n, this.entity?.entity) || (this.entity?.groups && n.type === 'group')).flatMap((n) => n.properties)))
 
   async look(signal: AbortSignal): Promise<void> {
     const found = await question('catalog', {}, signal)
@@ -34,7 +34,7 @@ class Catalog {
     const hour = this.seen
     if (hour.reduce((sum, n) => sum + n.count, 0) > quietMax) return
     const { events } = await question('catalog', { over: 3 * 86_400 }, signal)
-    this.seen = [...events, ...hour.filter((n) => !events.some((e) => e.type === n.type && e.name === n.name))]
+    this.seen = [...events, ...hour.filter((n) => !events.some((e) => e.type === n.type && e.name === n.name && e.entity === n.entity))]
   }
 
   /** Reads the models and their columns. That samples events, so a page does it once. */

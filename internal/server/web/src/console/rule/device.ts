@@ -33,3 +33,16 @@ export function forPlatform(condition: unknown, recent: { type: string }[]): unk
     ? { ...condition, of: { type: 'screen' } }
     : condition
 }
+
+/** Returns what browsers misreport in a field of the context, or an empty text. */
+export function userAgentCaveat(path: string): string {
+  switch (path.replace(/^context\./, '')) {
+    case 'device.type':
+    case 'os.name':
+      return 'In a browser, an iPad reads as a desktop with Mac OS X.'
+    case 'os.version':
+      return 'Browsers have frozen this version: iOS 26 reads as 18.7, and current Android as 10.'
+    default:
+      return ''
+  }
+}

@@ -14,7 +14,7 @@
   import { sentence, value } from '../words'
   import SecretForm from '../settings/SecretForm.svelte'
   import { secretReference } from '../settings/words'
-  import { documentOf, formOf, originOf, plainName } from './form'
+  import { documentOf, formOf, originOf, plainName, withLimits } from './form'
   import { createWithModel, type ModelStatus, modelText } from './models'
   import { source } from './words'
 
@@ -31,7 +31,11 @@
     ['boolean', 'Yes or no'],
     ['date-mdy', 'Date, such as 1/31/2027'],
     ['date-dmy', 'Date, such as 31.01.2027'],
+    ['local-time', 'Local time, such as 2027-01-31 09:30'],
+    ['local-mdy', 'Local time, such as 1/31/2027 09:30'],
+    ['local-dmy', 'Local time, such as 31.01.2027 09:30'],
     ['list', 'List with commas'],
+    ['list-quoted', 'List with quotes or brackets'],
   ] as const
 
   const original = untrack(() => stored?.text ?? '')
@@ -73,7 +77,7 @@
 
   function textOf(more: Fields = {}): string {
     const incremental = form.cursor ? {} : { overlap: '', full_every: '' }
-    return withChanges(original, documentOf(before, !!before.path), {
+    return withChanges(withLimits(original, before.limits, form.limits), documentOf(before, !!before.path), {
       ...documentOf(form, files),
       ...incremental,
       ...more,
@@ -253,9 +257,10 @@
     </section>
   {/if}
   {#if found || form.traits.length}
-    <Table label="Columns" columns={['Column', ...(ofModel ? ['Name in rules', 'Type'] : ['Trait']), 'Example']}>
+    <Table label="Columns" columns={['Column', ofModel ? 'Name in rules' : 'Trait', 'Type', 'Example']}>
       {#each others as column (column)}
         {@const trait = traitOf(column)}
+        {@const type = typeOf(column)}
         <tr>
           <th scope="row">
             <label class="check">
@@ -275,15 +280,12 @@
               bind:value={() => trait ?? '', (name) => setTrait(column, name)}
             />
           </td>
-          {#if ofModel}
-            {@const type = typeOf(column)}
             <td>
               <select aria-label="Type of {column}" bind:value={() => type, (chosen) => setType(column, chosen)}>
                 {#each columnTypes as [name, label] (name)}<option value={name}>{label}</option>{/each}
                 {#if !columnTypes.some(([name]) => name === type)}<option value={type}>{type}</option>{/if}
               </select>
             </td>
-          {/if}
           <td class="wraps quiet">{found?.rows[0]?.traits ? value(found.rows[0].traits[column]).slice(0, 200) : ''}</td>
         </tr>
       {/each}
@@ -295,6 +297,16 @@
       </p>
     {/if}
   {/if}
+  {#each form.limits as limit (limit.list)}
+    <section class="card panel" aria-label="List {limit.list}">
+      <div class="fields">
+        <TextField label="Newest rows of {limit.list}" hint="Leave it empty to keep all. Counts and sums cover only the rows that are kept." inputmode="numeric" pattern="[1-9][0-9]*" bind:value={limit.rows} />
+        {#if limit.rows}
+          <TextField label="Sort {limit.list} by" hint="A column of the list, such as created_at." required bind:value={limit.by} />
+        {/if}
+      </div>
+    </section>
+  {/each}
   {#each warnings as warning, i (i)}<p class="warning">{sentence(warning)}</p>{/each}
   {#if shown}
     <Table label="Preview" columns={ofModel ? ['ID', 'Columns'] : ['User ID', 'Traits that a run sets']}>

@@ -1,5 +1,6 @@
 // The form's view of a sync's document.
 
+import { parseDocument } from 'yaml'
 import { type Fields, isFields, textOf } from '../manage/document'
 
 /** The trait of each chosen column. Without any, every column becomes the trait of its name. */
@@ -18,6 +19,28 @@ export function keyColumn(d: Fields): string {
   return traitsOf(d.columns).find(([column]) => plainName(column) === plainName(key))?.[1] ?? key
 }
 
+/** How many of its newest rows a list keeps. Without `rows`, it keeps all. */
+type ListLimit = { list: string; rows: string; by: string }
+
+function limitsOf(lists: unknown): ListLimit[] {
+  return Object.entries(isFields(lists) ? lists : {}).map(([list, fields]) => {
+    const newest = isFields(fields) && isFields(fields.newest) ? fields.newest : {}
+    return { list, rows: textOf(newest.rows), by: textOf(newest.by) }
+  })
+}
+
+/** Returns a sync's text with the limits that have changed. The lists keep their other fields and their comments. */
+export function withLimits(text: string, before: ListLimit[], after: ListLimit[]): string {
+  const changed = after.filter(({ rows, by }, i) => rows !== before[i]?.rows || by !== before[i]?.by)
+  if (!changed.length) return text
+  const document = parseDocument(text, { intAsBigInt: true })
+  for (const { list, rows, by } of changed) {
+    if (rows) document.setIn(['lists', list, 'newest'], { rows: Number(rows), by: by.trim() })
+    else document.deleteIn(['lists', list, 'newest'])
+  }
+  return document.toString({ lineWidth: 0 })
+}
+
 export function formOf(d: Fields) {
   return {
     name: textOf(d.sync),
@@ -33,6 +56,7 @@ export function formOf(d: Fields) {
     key: textOf(d.key),
     traits: traitsOf(d.columns),
     types: Object.entries(isFields(d.types) ? d.types : {}).map(([column, type]) => [column, textOf(type)] as const),
+    limits: limitsOf(d.lists),
     cursor: textOf(d.cursor),
     every: textOf(d.every),
     unset: d.removed === 'unset',

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -82,11 +83,11 @@ func (o *offlineFlags) ignoreSyncVariables(term *terminal, cmd *cobra.Command) {
 	}
 }
 
-// peekFields is [eventlog.PeekFields] for a log in a file or on standard input, which it leaves readable.
-func (o *offlineFlags) peekFields(term *terminal) eventlog.Fields {
+// peekFields is [backtest.PeekFields] for a log in a file or on standard input, which it leaves readable.
+func (o *offlineFlags) peekFields(term *terminal) backtest.Fields {
 	if o.log == "-" {
 		var start bytes.Buffer
-		fields := eventlog.PeekFields(io.TeeReader(term.in, &start))
+		fields := backtest.PeekFields(io.TeeReader(term.in, &start))
 		term.in = io.MultiReader(&start, term.in)
 		return fields
 	}
@@ -98,7 +99,7 @@ func (o *offlineFlags) peekFields(term *terminal) eventlog.Fields {
 		return nil // the log's reader reports it
 	}
 	defer file.Close()
-	return eventlog.PeekFields(file)
+	return backtest.PeekFields(file)
 }
 
 // open opens the log for the conditions of a rule set.

@@ -3127,6 +3127,9 @@ components:
             minimum: 0
             type: integer
           type: array
+        entity:
+          description: the entity whose traits these updates set; empty for users
+          type: string
         last:
           $ref: "#/components/schemas/JournalEvent"
         name:

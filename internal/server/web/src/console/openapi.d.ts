@@ -3384,6 +3384,8 @@ export interface components {
             /** Format: int64 */
             count: number;
             curve: number[];
+            /** @description the entity whose traits these updates set; empty for users */
+            entity?: string;
             last: components["schemas"]["JournalEvent"];
             name?: string;
             /** Format: int64 */

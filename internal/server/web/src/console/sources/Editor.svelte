@@ -280,12 +280,12 @@
               bind:value={() => trait ?? '', (name) => setTrait(column, name)}
             />
           </td>
-            <td>
-              <select aria-label="Type of {column}" bind:value={() => type, (chosen) => setType(column, chosen)}>
-                {#each columnTypes as [name, label] (name)}<option value={name}>{label}</option>{/each}
-                {#if !columnTypes.some(([name]) => name === type)}<option value={type}>{type}</option>{/if}
-              </select>
-            </td>
+          <td>
+            <select aria-label="Type of {column}" bind:value={() => type, (chosen) => setType(column, chosen)}>
+              {#each columnTypes as [name, label] (name)}<option value={name}>{label}</option>{/each}
+              {#if !columnTypes.some(([name]) => name === type)}<option value={type}>{type}</option>{/if}
+            </select>
+          </td>
           <td class="wraps quiet">{found?.rows[0]?.traits ? value(found.rows[0].traits[column]).slice(0, 200) : ''}</td>
         </tr>
       {/each}
@@ -300,9 +300,20 @@
   {#each form.limits as limit (limit.list)}
     <section class="card panel" aria-label="List {limit.list}">
       <div class="fields">
-        <TextField label="Newest rows of {limit.list}" hint="Leave it empty to keep all. Counts and sums cover only the rows that are kept." inputmode="numeric" pattern="[1-9][0-9]*" bind:value={limit.rows} />
+        <TextField
+          label="Newest rows of {limit.list}"
+          hint="Leave it empty to keep all. Counts and sums cover only the rows that are kept."
+          inputmode="numeric"
+          pattern="[1-9][0-9]*"
+          bind:value={limit.rows}
+        />
         {#if limit.rows}
-          <TextField label="Sort {limit.list} by" hint="A column of the list, such as created_at." required bind:value={limit.by} />
+          <TextField
+            label="Sort {limit.list} by"
+            hint="A column of the list, such as created_at."
+            required
+            bind:value={limit.by}
+          />
         {/if}
       </div>
     </section>

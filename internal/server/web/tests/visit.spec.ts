@@ -247,7 +247,9 @@ for (const [vendor, { file, load }] of Object.entries(vendors)) {
 const trackers = {
   Jitsu: {
     file: '@jitsu/js/dist/jitsu.es.js',
-    track: `vendor.jitsuAnalytics({ host: gateway, writeKey: writeKey + ':x' }).track('Product Added')`,
+    // It derives no valid cookie domain from an IP address.
+    track: `vendor.jitsuAnalytics({ host: gateway, writeKey: writeKey + ':x', cookieDomain: location.hostname })
+      .track('Product Added')`,
   },
   Snowplow: {
     file: '@snowplow/browser-tracker/dist/index.umd.min.js',

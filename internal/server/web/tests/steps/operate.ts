@@ -127,6 +127,7 @@ export async function eraseUser(page: Page, key: string) {
   await dialogButton(page, 'Erase permanently').click()
   await expect(page.getByRole('dialog').getByRole('status')).toContainText('Erased')
   await dialogButton(page, 'Close').click()
+  await expect(page.getByRole('heading', { name: 'Users', exact: true })).toBeVisible()
 }
 
 async function takeSecret(page: Page, verb: string, label: string): Promise<string> {

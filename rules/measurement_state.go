@@ -99,8 +99,17 @@ func (s *State) measurementsReach(at int64) bool {
 	if s.measurements == nil {
 		return false
 	}
-	return s.enrolledBy(at) && !s.historyReaches(math.MaxInt64) ||
-		slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
+	return s.enrolledBy(at) && !s.historyReaches(math.MaxInt64) || s.goalsReach(at)
+}
+
+// goalsReach reports whether the state has a goal event at or before an instant.
+func (s *State) goalsReach(at int64) bool {
+	return slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
+}
+
+// hasOnlyGoalsAfter reports whether the state has goal events, all after an instant, and no other history.
+func (s *State) hasOnlyGoalsAfter(at int64) bool {
+	return s.goalsReach(membership.Never) && !s.goalsReach(at) && !s.historyReaches(membership.Never)
 }
 
 // cutMeasurements moves the enrollments, and the goal events up to an instant, to history.

@@ -272,6 +272,9 @@ func (e *Evaluator) CutTransfer(t *Transfer, since, at int64) (gone *State) {
 		t.empty = true
 		return t.history
 	}
+	if t.history.hasOnlyGoalsAfter(at) && e.set.level.SkipsEmptyParts() {
+		return nil // Cut would take only the enrollments, as those of an expired id, but they stay with the goal events
+	}
 	defer func() { t.empty = gone != nil && !t.history.reaches(membership.Never) }()
 	t.history = e.withState(t.history, func() {
 		if gone = e.Cut(since, at); gone != nil && e.state.reaches(membership.Never) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -22,6 +23,7 @@ const (
 // trialRun steps user states directly, and reloads each from its snapshot before every step.
 type trialRun struct {
 	t        *testing.T
+	level    level.Level
 	set      *rules.RuleSet
 	sessions map[membership.UserKey]*session.Session
 	now      int64
@@ -31,7 +33,11 @@ type trialRun struct {
 }
 
 func newTrialRun(t *testing.T, source string) *trialRun {
-	r := &trialRun{t: t, sessions: make(map[membership.UserKey]*session.Session), now: audience.TestStart}
+	return newTrialRunAt(t, level.Newest, source)
+}
+
+func newTrialRunAt(t *testing.T, l level.Level, source string) *trialRun {
+	r := &trialRun{t: t, level: l, sessions: make(map[membership.UserKey]*session.Session), now: audience.TestStart}
 	r.define(source)
 	return r
 }
@@ -40,7 +46,7 @@ func (r *trialRun) define(source string) {
 	r.t.Helper()
 	defs, err := rules.Parse("", []byte(source))
 	if err == nil {
-		r.set, err = rules.Compile(r.seq+1, []audience.Versioned{{Definition: defs[0], Version: 1}})
+		r.set, err = rules.CompileAt(rules.EvaluationVersion, r.level, r.seq+1, []audience.Versioned{{Definition: defs[0], Version: 1}})
 	}
 	if err != nil {
 		r.t.Fatal(err)
@@ -144,6 +150,37 @@ func TestEarlierEnrollmentWinsAMerge(t *testing.T) {
 		r.expect(c.want...)
 		if got := r.enrollment(c.user); got != want || r.sessions[c.visitor].Enrollments() != nil {
 			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
+// A kiosk divides a phone's history: the view is ann's, the goal event is cai's, and nothing is bob's. An empty history
+// would give bob the phone's messageIds, so that his own event would be dropped.
+func TestUserWithoutAPartOfAHistoryGetsNoMerge(t *testing.T) {
+	t.Parallel()
+	const hour = 60 * 60 * 1000
+	for l, wantCounted := range map[level.Level]bool{level.Previous: false, level.Newest: true} {
+		r := newTrialRunAt(t, l, offerRule+offerMeasure)
+		r.send(`{"userId":"phone","event":"Viewed","context":{"active":false},"messageId":"m1"}`)
+		viewed := r.now
+		r.now += 48 * hour // too late for a session
+		r.send(`{"userId":"phone","event":"Bought","properties":{"total":5},"timestamp":%d}`, viewed+3*hour)
+		r.send(`{"userId":"phone","event":"Left"}`) // now only the goal retains the order
+		want := r.enrollment("phone")
+		signIn := func(id, user string, at int64) {
+			r.send(`{"type":"identify","anonymousId":%q,"userId":%q,"timestamp":%d}`, id, user, at)
+			r.deliver()
+		}
+		signIn("kiosk", "cai", viewed+5*hour)
+		signIn("kiosk", "ann", viewed+hour)
+		signIn("kiosk", "bob", viewed+2*hour)
+		signIn("phone", "kiosk", viewed+4*hour)
+		if got := r.enrollment("cai"); got != want || !got.Converted {
+			t.Errorf("level %d: cai got %+v, want the converted %+v", l, got, want)
+		}
+		r.send(`{"userId":"bob","event":"Viewed","messageId":"m1"}`)
+		if counted := r.enrollment("bob").At == r.now; counted != wantCounted {
+			t.Errorf("level %d: bob's event counted: got %t, want %t", l, counted, wantCounted)
 		}
 	}
 }

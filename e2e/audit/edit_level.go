@@ -195,6 +195,29 @@ func (k *keyAudit) doubtConstants() {
 	}
 }
 
+// withEmptyParts adds the empty histories of the levels before 24 to the parts of a divided history, which go along
+// the used links. Any other link after an enrollment gets one, if the engine retains only goal events after that link.
+func (k *keyAudit) withEmptyParts(parts []transfer, used []*link, p *linkedHistory, given *keyAudit) []transfer {
+	if k.level().SkipsEmptyParts() {
+		return parts
+	}
+	for i := range k.links {
+		l := &k.links[i]
+		if slices.Contains(used, l) || !k.mayLeaveBy(l, p) || l.at < firstEnrollment(p.lifecycles) {
+			continue
+		}
+		laterGoals, _ := p.goals.split(l.at, membership.Never)
+		if len(laterGoals) == 0 || given.surelyRetained(p.entries.from(l.at+1)) {
+			continue
+		}
+		part := k.newPart(l, p)
+		part.optional, part.history.empty = true, true
+		parts = append(parts, part)
+	}
+	slices.SortStableFunc(parts, func(a, b transfer) int { return cmp.Compare(a.at, b.at) })
+	return parts
+}
+
 // isConstant reports whether an attribute is a formula without variables.
 func (vs *values) isConstant(name string) bool {
 	v := vs.attributes[name]

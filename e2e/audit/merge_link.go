@@ -40,6 +40,7 @@ type transfer struct {
 type linkedHistory struct {
 	linkedAt int64 // instant of the last link that it followed
 	public   bool  // a public key made that link
+	empty    bool  // see withEmptyParts
 
 	rank          int64                // of that link
 	senders       []membership.UserKey // the keys that sent it along links of that rank, in order
@@ -83,11 +84,16 @@ func (k *keyAudit) owner(o int64, came *linkedHistory) *link {
 		return nil
 	}
 	for i := range k.links {
-		if l := &k.links[i]; o <= l.at && (came == nil || l.rank > came.rank || l.rank == came.rank && !k.endsCycle(came, l.to)) {
+		if l := &k.links[i]; o <= l.at && (came == nil || k.mayLeaveBy(l, came)) {
 			return l
 		}
 	}
 	return nil
+}
+
+// mayLeaveBy reports whether a link's rank lets a history continue along it.
+func (k *keyAudit) mayLeaveBy(l *link, came *linkedHistory) bool {
+	return l.rank > came.rank || l.rank == came.rank && !k.endsCycle(came, l.to)
 }
 
 // lateEntry returns a late entry as it is sent along the link. An update that sets no trait keeps no time of
@@ -342,10 +348,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 		i := slices.Index(along, l)
 		if i < 0 {
 			i, along = len(out), append(along, l)
-			out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: &linkedHistory{
-				public: l.public, rank: l.rank, senders: k.sendersAlong(l, p), messageIDs: p.messageIDs, firsts: p.firsts, inexact: p.inexact, expiredBefore: p.expiredBefore, rules: k.rules, at: max(p.at, k.now),
-				backfilled: make(map[string]list), replayed: make(map[string]*entry), duplicates: p.duplicates, goals: make(goals),
-			}})
+			out = append(out, k.newPart(l, p))
 		}
 		return out[i].history
 	}
@@ -368,6 +371,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 			parts = append(parts, &stays)
 		}
 		p.assignLifecycles(parts, given)
+		out = k.withEmptyParts(out, along, p, given)
 		if len(stays.entries)+len(stays.goals) == 0 {
 			return out
 		}
@@ -385,6 +389,15 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	k.setAside(from, trusted)
 	k.merge(from, p.linkedAt, stays.lifecycles)
 	return out
+}
+
+// newPart returns the transfer for the part of a history that continues along a link, still without its items.
+func (k *keyAudit) newPart(l *link, p *linkedHistory) transfer {
+	return transfer{from: k.key, to: l.to, at: l.at, history: &linkedHistory{
+		public: l.public, rank: l.rank, senders: k.sendersAlong(l, p), rules: k.rules, at: max(p.at, k.now),
+		messageIDs: p.messageIDs, firsts: p.firsts, duplicates: p.duplicates, inexact: p.inexact, expiredBefore: p.expiredBefore,
+		backfilled: make(map[string]list), replayed: make(map[string]*entry), goals: make(goals),
+	}}
 }
 
 // divide moves each item of a history into the part that whose returns.
@@ -410,6 +423,9 @@ func (p *linkedHistory) divide(whose func(*entry) *linkedHistory) {
 	}
 	if first := firstEnrollment(p.lifecycles); len(p.entries) == 0 && first != membership.Never { // of an expired key
 		whose(&entry{o: first})
+	}
+	if p.empty {
+		whose(&entry{o: p.linkedAt}).empty = true
 	}
 }
 

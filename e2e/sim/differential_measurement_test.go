@@ -1,9 +1,16 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/base/level"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // withMeasurements adds holdouts and goals to every revision.
@@ -49,6 +56,50 @@ func TestDifferentialMeasurements(t *testing.T) {
 	for _, what := range []string{"held-out transitions", "treated", "held out", "unreached", "mixed", "converted", "with revenue"} {
 		if seen[what] == 0 && last-first > 100 {
 			t.Errorf("no case had %s", what)
+		}
+	}
+}
+
+// A kiosk divides a phone's history: the view is ann's, and the goal event is cai's. Before level 24, bob gets an empty
+// history, and passes it on to dan.
+func TestAuditorAllowsEmptyPartsOnlyBeforeLevel24(t *testing.T) {
+	t.Parallel()
+	const hour = 60 * 60 * 1000
+	defs, err := rules.Parse("rules.yaml", []byte(`{audience: offer, when: {event: Viewed, within: 1h}, goal: {event: Bought, within: 1d}}`))
+	testutil.Must(t, err)
+	source := generate.New(0, 0)
+	c := newFinalizedCase(level.Previous, start)
+	c.change(source, 1, []audience.Versioned{{Definition: defs[0], Version: 1}})
+	send := func(hours int64, fields string) {
+		c.add(source, audit.Message{Kind: subject.KindEvents, Payload: fmt.Appendf(nil, `{%s,"timestamp":%d}`, fields, start+hours*hour)})
+		for range 2 * arrivalMax { // a link and its response arrive
+			c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
+		}
+	}
+	send(0, `"userId":"phone","event":"Viewed","context":{"active":false}`)
+	c.now += 48 * hour // too late for a session
+	send(3, `"userId":"phone","event":"Bought"`)
+	send(48, `"userId":"phone","event":"Left"`) // now only the goal retains the order
+	send(5, `"type":"identify","anonymousId":"kiosk","userId":"cai"`)
+	send(1, `"type":"identify","anonymousId":"kiosk","userId":"ann"`)
+	send(2, `"type":"identify","anonymousId":"kiosk","userId":"bob"`)
+	send(6, `"type":"identify","anonymousId":"bob","userId":"dan"`)
+	send(4, `"type":"identify","anonymousId":"phone","userId":"kiosk"`)
+
+	for _, at := range []struct{ engine, auditor level.Level }{
+		{level.Previous, level.Previous}, {level.Newest, level.Newest}, {level.Previous, level.Newest},
+	} {
+		c.levels[1] = at.engine
+		run, err := c.newPartitioned(0)
+		testutil.Must(t, err)
+		for i := range c.log {
+			testutil.Must(t, run.add(&c.log[i], c.applied[c.log[i].Seq]))
+		}
+		c.levels[1] = at.auditor
+		result, err := run.compare(c)
+		testutil.Must(t, err)
+		if agree, want := len(result.diffs) == 0, at.engine == at.auditor; agree != want {
+			t.Errorf("levels %+v: got agreement %t, want %t\n%s", at, agree, want, lines(result.diffs))
 		}
 	}
 }

@@ -76,7 +76,7 @@ type partitionedResult struct {
 // newPartitioned returns the case's partitions, with empty logs.
 func (c *differentialCase) newPartitioned(seed uint64) (*partitioned, error) {
 	a := &partitioned{seed: seed}
-	sets, err := compileAll(c.revisions)
+	sets, err := compileAt(c.levels, c.revisions)
 	if err != nil {
 		return nil, err
 	}
@@ -228,6 +228,7 @@ func (a *partitioned) compare(c *differentialCase) (partitionedResult, error) {
 	for p := range partitions {
 		cfgs[p] = audit.Config{Partition: p, Partitions: partitions, Revisions: c.revisions, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
 		cfgs[p].Models = c.rows.audited()
+		cfgs[p].Levels = c.levels
 		logs[p] = slices.Values(a.logs[p])
 	}
 	verdicts, err := audit.Installation(cfgs, logs)

@@ -45,6 +45,10 @@ func (l Level) KeepsPageZones() bool { return l >= 24 }
 // SparesWaitsForHours reports whether an import leaves the cause of an entry that only awaited enter_during.
 func (l Level) SparesWaitsForHours() bool { return l >= 24 }
 
+// SkipsEmptyParts reports whether a key that divides a history with only goal events left sends nothing along the
+// links before those events, instead of an empty history.
+func (l Level) SkipsEmptyParts() bool { return l >= 24 }
+
 // HasDatedRollouts reports whether a rollout with a schedule has its flag before a key's first event.
 func (l Level) HasDatedRollouts() bool { return l >= 24 }
 
@@ -90,6 +94,7 @@ func (l Level) Pending() []string {
 	add(l.KeepsOwnedEntitiesEmpty(), "A backfill no longer gives events to an owned entity that has expired, or has only ignored events.")
 	add(l.KeepsPageZones(), "A page's timezone counts while a server's is null or empty. A zone that was erased returns with the user's next identify call.")
 	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
+	add(l.SkipsEmptyParts(), "In a chain of sign-ins, an enrollment no longer causes a merge into a user who gets none of the history.")
 	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
 	add(l.HasListSum(), "Formulas can add the numbers of a list with sum().")
 	add(l.HasSourceOptions(), "A stored sync can keep a list's newest rows, and read local times and quoted lists.")

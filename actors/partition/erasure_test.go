@@ -69,7 +69,7 @@ func TestErasedKeyRestartsOnlyForItsOwnInput(t *testing.T) {
 		if !slices.Equal(got, c.want) || answered != c.queried {
 			t.Errorf("%s: got steps %v and a response: %t; want %v and %t", name, got, answered, c.want, c.queried)
 		}
-		if waiting := int(f.pending) - 1; m.cache.held != 0 || waiting != len(c.want) {
+		if waiting := f.pending - 1; m.cache.held != 0 || waiting != len(c.want) {
 			t.Errorf("%s: %d inputs are held, and %d keep their message in flight; want 0 and %d", name, m.cache.held, waiting, len(c.want))
 		}
 	}

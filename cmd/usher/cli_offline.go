@@ -98,7 +98,7 @@ func (o *offlineFlags) peekFields(term *terminal) backtest.Fields {
 	if err != nil {
 		return nil // the log's reader reports it
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // it was only read
 	return backtest.PeekFields(file)
 }
 

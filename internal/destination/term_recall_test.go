@@ -55,7 +55,7 @@ func TestSlowNodeEndsItsRecovery(t *testing.T) {
 
 // Rule 34b.
 func TestFastNodeRecoversAtOnce(t *testing.T) {
-	withTermSite(t, func(t *testing.T, s *termSite) {
+	withTermSite(t, func(_ *testing.T, s *termSite) {
 		s.abandonEntries(pullMax + 500)
 		pass(pinTimeout)
 		s.apply(`"audience": "cart", "concurrency": 1`)

@@ -151,13 +151,19 @@ func (c *Client) currentEntries(ctx context.Context, pattern string, audience Au
 	gigabytes := int64(r.Stream().State.Bytes / 1e9) // a load may have to pass over all of them
 	ctx, cancel = context.WithDeadline(ctx, deadline.Add(time.Duration(gigabytes)*lookupTimeout))
 	defer cancel()
-	entries := []Transition{}
-	err = r.Load(ctx, backlog.KeepAll, func(m *backlog.Message) error {
-		t, err := c.decodeStored(r, m)
-		entries = append(entries, t)
-		return err
-	})
-	return entries, classify(err)
+	messages, err := r.Entries(ctx)
+	if err != nil {
+		return nil, classify(err)
+	}
+	entries := make([]Transition, len(messages))
+	for i, m := range messages {
+		entries[i], err = c.decodeStored(r, m)
+		if err != nil {
+			return nil, classify(err)
+		}
+		entries[i].Current = true // also one that was stored during the load
+	}
+	return entries, nil
 }
 
 // openReader opens a reader of the records that match a pattern. They are those of one audience, or belong to

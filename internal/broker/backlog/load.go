@@ -41,6 +41,44 @@ func (r *Reader) Load(ctx context.Context, keep Keep, each func(*Message) error)
 	})
 }
 
+// Entries is [Reader.Load] for a caller that does not follow. The entries are in no order.
+//
+// A record keeps its last 64 transitions. If Ann has that many during the load, her entry is gone before it is read.
+// Entries then also reads the transitions since [Open], which have a later one.
+func (r *Reader) Entries(ctx context.Context) ([]*Message, error) {
+	byRecord := make(map[string]*Message)
+	apply := func(m *Message) error {
+		switch {
+		case !isExit(m.Data):
+			byRecord[m.Subject] = m
+		case !r.bridges(m.Data):
+			delete(byRecord, m.Subject)
+		}
+		return nil
+	}
+	err := r.Load(ctx, KeepAll, apply)
+	if err == nil && r.overtaken.Load() {
+		err = r.scanSinceOpen(ctx, apply)
+	}
+	return slices.Collect(maps.Values(byRecord)), err
+}
+
+// scanSinceOpen passes on the messages from the end of the load to the stream's present end.
+func (r *Reader) scanSinceOpen(ctx context.Context, each func(*Message) error) error {
+	r.seek(r.layout.last)
+	err := r.persist(ctx, func() error {
+		now, err := r.store.info(ctx)
+		if err == nil {
+			r.layout = layoutOf(&now.State)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.scan(ctx, each)
+}
+
 // errListed ends a scan that has become needless.
 var errListed = errors.New("the records were read one by one")
 
@@ -98,6 +136,7 @@ func (r *Reader) readHistory(ctx context.Context, set *entrySet, sampled func(re
 	// sees the exit. A record is deleted oldest first, so a second scan no longer finds the entry either.
 	if err == nil && read != announced && r.mayHaveDeleted(ctx) {
 		set.kept = nil
+		r.overtaken.Store(true)
 	}
 	return err
 }

@@ -152,6 +152,9 @@ func (r *Reader) readLast(ctx context.Context, record string) (*leader.Message, 
 			return nil, nil
 		}
 		m, err = r.store.get(ctx, leader.Query{Seq: m.Predecessor()})
+		if m == nil && err == nil {
+			r.overtaken.Store(true)
+		}
 	}
 	return m, err
 }

@@ -121,3 +121,30 @@ func TestLoadBridgesAChangedValueOnRequest(t *testing.T) {
 		s.wantLoad(r, ann, cy)
 	}
 }
+
+func TestEntriesHaveAMemberWhoseRecordIsTrimmedMeanwhile(t *testing.T) {
+	t.Parallel()
+	const changed = exitPrefix + `,"cause":"changed"}`
+	s := newSite(t)
+	ben, ann := s.enter("ben"), s.enter("ann")
+	for _, files := range []int{0, 3} { // by a scan, and then by the records
+		s.fill(files)
+		r := s.open(vip)
+		r.BridgeChanges = true
+		trimmed := []uint64{ann, s.store("transitions.vip.ann", changed)}
+		ann = s.enter("ann")
+		for _, seq := range trimmed {
+			testutil.Must(t, s.stream.DeleteMsg(s.ctx, seq))
+		}
+		entries, err := r.Entries(s.ctx)
+		testutil.Must(t, err)
+		var got []uint64
+		for _, m := range entries {
+			got = append(got, m.Seq)
+		}
+		slices.Sort(got)
+		if want := []uint64{ben, ann}; !slices.Equal(got, want) {
+			t.Errorf("after %d more files: got the entries %v, want %v", files, got, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package backlog
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -46,6 +47,7 @@ type Reader struct {
 
 	listedMax uint64 // tests lower it
 	progress  *Progress
+	overtaken atomic.Bool // messages that the load needed may have been deleted during it
 
 	store  natsStore
 	filter string

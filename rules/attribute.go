@@ -98,7 +98,8 @@ func (e *Evaluator) Carry(t *membership.Transition, c *Change) {
 		}
 	}
 	t.Omitted = e.fit(out.values, membership.CarriedMax)
-	if t.Inexact = out.inexact; len(out.values) > 0 {
+	t.Inexact = out.inexact
+	if len(out.values) > 0 {
 		t.Data = out.values
 	}
 }
@@ -124,13 +125,16 @@ func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 // AppendPublic is [Evaluator.Attributes] of the public ones, but appends their values as a JSON
 // object. It runs for most events, so it builds no map, and encodes a large value only once.
 func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
-	out, fields, from := collected{next: membership.Never}, e.valueScratch.fields[:0], len(dst)
+	out := collected{next: membership.Never}
+	fields := e.valueScratch.fields[:0]
+	from := len(dst)
 	for _, a := range e.set.attributes() {
 		if !a.public || a.scope != e.scope {
 			continue
 		}
 		y := e.compute(a.value, false)
-		if out.note(a.name, y); y.value == nil {
+		out.note(a.name, y)
+		if y.value == nil {
 			continue
 		}
 		f := sizedField{name: a.name, from: len(dst)}
@@ -141,7 +145,8 @@ func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
 	}
 	e.valueScratch.fields = fields
 	attributes := e.attributesOf(&out)
-	if attributes.Omitted = surplus(fields, membership.DataMax); attributes.Omitted != nil {
+	attributes.Omitted = surplus(fields, membership.DataMax)
+	if attributes.Omitted != nil {
 		all := dst
 		dst = dst[:from]
 		for _, f := range fields {
@@ -182,7 +187,8 @@ func (c *collected) note(name string, y valueResult) {
 }
 
 func (c *collected) add(name string, y valueResult) {
-	if c.note(name, y); y.value == nil {
+	c.note(name, y)
+	if y.value == nil {
 		return
 	}
 	if c.values == nil {

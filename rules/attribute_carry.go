@@ -19,7 +19,10 @@ type Watched struct {
 
 // ChangesTraits reports whether an input can change the traits of its key.
 func (in *Input) ChangesTraits() bool {
-	return in.Kind == TraitsInput || in.Kind == TransferInput || in.Kind == EventInput && (in.Event.SetsTraits() || in.Event.Import != nil)
+	if in.Kind == EventInput {
+		return in.Event.SetsTraits() || in.Event.Import != nil
+	}
+	return in.Kind == TraitsInput || in.Kind == TransferInput
 }
 
 // Watch returns the key's memberships that have fields with on_change, in the order of evaluation.
@@ -71,7 +74,9 @@ func (e *Evaluator) CarryWatched(t *membership.Transition, w *Watched) {
 		}
 	}
 	t.Omitted = e.fit(out.values, membership.CarriedMax)
-	if t.Data, t.Inexact = nil, out.inexact; len(out.values) > 0 {
+	t.Data = nil
+	t.Inexact = out.inexact
+	if len(out.values) > 0 {
 		t.Data = out.values
 	}
 }

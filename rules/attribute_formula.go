@@ -92,14 +92,16 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 	}
 	x.output = checked.OutputType()
 	x.trends = trendsOf(checked.NativeRep().Expr())
-	if x.program, refused = compiler.program(checked); refused == nil {
-		names := make([]string, len(x.inputs))
-		for i, a := range x.inputs {
-			names[i] = a.name
-		}
-		x.parts = newFormulaPart(compiler.env, checked.NativeRep(), checked.NativeRep().Expr(), names)
+	x.program, refused = compiler.program(checked)
+	if refused != nil {
+		return refused
 	}
-	return refused
+	names := make([]string, len(x.inputs))
+	for i, a := range x.inputs {
+		names[i] = a.name
+	}
+	x.parts = newFormulaPart(compiler.env, checked.NativeRep(), checked.NativeRep().Expr(), names)
+	return nil
 }
 
 const doublesRemedy = "numbers in attributes are doubles: write 2.0 for 2"
@@ -134,7 +136,9 @@ func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) a
 			d.Message, d.Nearest = fmt.Sprintf("formula: there is no attribute %q", word), audience.NearestWord(word, names)
 			d.Remedy = "name the value under with, or define an attribute in its own document"
 		} else {
-			d.Message, d.Nearest, d.Remedy = fmt.Sprintf("formula: there is no function %q", word), "", "formulas have the standard functions of CEL, and its math and list extensions"
+			d.Message = fmt.Sprintf("formula: there is no function %q", word)
+			d.Nearest = ""
+			d.Remedy = "formulas have the standard functions of CEL, and its math and list extensions"
 		}
 	}
 	if strings.Contains(d.Message, "no matching overload") && strings.Contains(d.Message, "int") {

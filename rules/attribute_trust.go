@@ -69,7 +69,12 @@ func (rs *RuleSet) Distrust(history *State) {
 		return
 	}
 	all := *history
-	history.records, history.references, history.moments, history.bits, history.values, history.summaries = nil, nil, nil, nil, nil, nil
+	history.records = nil
+	history.references = nil
+	history.moments = nil
+	history.bits = nil
+	history.values = nil
+	history.summaries = nil
 	for i, rec := range all.records {
 		if cond := &rs.conds[rec.cond]; !cond.trustedOnly {
 			history.append(cond, rec, all.appendOccurrences(nil, i), all.valuesOf(rec.cond))

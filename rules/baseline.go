@@ -18,7 +18,7 @@ type Horizon struct {
 }
 
 func (h Horizon) follows(p *position) bool {
-	return p.ingested < h.At || int(p.part) == h.Partition && p.seq < h.Seq
+	return p.ingested < h.At || (int(p.part) == h.Partition && p.seq < h.Seq)
 }
 
 // Baseline is the state from which a replay starts a key that is older than the log, and a record of what that

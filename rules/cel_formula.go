@@ -38,7 +38,8 @@ func (f *celFormula) result(vars *celVars) (v value, failed bool) {
 // is too large or contains a non-finite number or a type that JSON lacks.
 func celPlain(v ref.Val) (plain any, ok bool) {
 	c := celConverter{left: formulaSizeMax}
-	if plain = c.plain(v, 0); c.left < 0 {
+	plain = c.plain(v, 0)
+	if c.left < 0 {
 		return nil, false
 	}
 	return plain, true

@@ -38,7 +38,8 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 		maxKey = max(maxKey, key)
 		c.decideAudience(key, maxKey, trees[key])
 		for _, next := range waiting[key] {
-			if waits[next]--; waits[next] == 0 {
+			waits[next]--
+			if waits[next] == 0 {
 				ready.push(next)
 			}
 		}

@@ -39,7 +39,8 @@ func (n *node) holds(e *Evaluator) bool {
 			return false
 		}
 		if n.kids[i].holds(e) {
-			if missing--; missing <= 0 {
+			missing--
+			if missing <= 0 {
 				return true
 			}
 		}

@@ -277,7 +277,10 @@ func (c *compiler) draftValue(d *draft, v *audience.Value) {
 
 // setStateful sets the leaf of a condition that retains events. The leaf must be fully configured.
 func (d *draft) setStateful(l statefulLeaf) {
-	d.leaf, d.stateful, d.stateFormat, d.spans = l, l, l.format(), l.spans()
+	d.leaf = l
+	d.stateful = l
+	d.stateFormat = l.format()
+	d.spans = l.spans()
 }
 
 // describe fills in the fields that follow from the leaf's optional interfaces. e must evaluate a user

@@ -250,7 +250,9 @@ func (l *aggregateLeaf) sum(e *Evaluator, c condIndex, live *liveOccurrences) de
 	}
 	s := e.runningSum(i)
 	first := sinceOffset(st.referencesOf(i))
-	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
+	refs := st.referencesOf(i)[first:]
+	bits := st.bitsOf(c)[first:]
+	from := l.from(e)
 	was, is := st.before(refs, s.from), st.before(refs, from)
 	if was < is {
 		s.total = s.total.plusAll(bits[was:is], -1)
@@ -469,7 +471,8 @@ func (l *aggregateLeaf) canInherit(old leaf) (useful, total bool) {
 func (l *aggregateLeaf) retainsEnoughFor(leaf) bool { return true }
 
 func (l *aggregateLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
-	w.add(c, c.admitsEmpty(negated) || !negated && l.kind != audience.Last && l.compare.boundedAbove())
+	needsOlderEvents := l.kind != audience.Last
+	w.add(c, c.admitsEmpty(negated) || (!negated && needsOlderEvents && l.compare.boundedAbove()))
 }
 
 // aggregateValue is a count or an aggregate as a value. Having no comparison, it retains every occurrence up
@@ -509,7 +512,8 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
 
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
-	feedsAggregate := as&since != 0 || !l.counts && !l.recent
+	plainAggregate := !l.counts && !l.recent
+	feedsAggregate := as&since != 0 || plainAggregate
 	if !feedsAggregate || e.set.evaluation < sliceEvaluation { // otherwise the aggregate does it
 		e.forgetLosses(c, as, floor)
 	}
@@ -522,7 +526,8 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 	}
 	var v *value
 	if l.recent {
-		if v = l.source(e); v.kind == missingValue {
+		v = l.source(e)
+		if v.kind == missingValue {
 			return false
 		}
 	}
@@ -588,7 +593,9 @@ func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
 		size -= plainSize(values[end])
 	}
 	e.drop(i, from, end)
-	e.state.records[i].truncated = e.state.records[i].truncated || end > from && !keepsFirst
+	if end > from && !keepsFirst {
+		e.state.records[i].truncated = true
+	}
 }
 
 func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {

@@ -157,7 +157,7 @@ func (l *aggregateLeaf) inexact(e *Evaluator, c condIndex, n int) bool {
 		return false
 	}
 	list := e.state.slicesOf(c)
-	return e.state.incomplete(i, n) || list != nil && list.inexactFrom(l.from(e))
+	return e.state.incomplete(i, n) || (list != nil && list.inexactFrom(l.from(e)))
 }
 
 func (l *aggregateLeaf) explain(e *Evaluator, c condIndex, source audience.Condition, x *membership.Explained) {

@@ -119,7 +119,8 @@ func periodBounds(period audience.Period, at int64, zone *time.Location) (start,
 	case audience.PeriodWeek:
 		day, days = day-(int(t.Weekday())+6)%7, 7
 	case audience.PeriodMonth:
-		day, months, days = 1, 1, 0
+		day = 1
+		months, days = 1, 0
 	}
 	start, end = startOfDay(year, month, day, zone), startOfDay(year, month+months, day+days, zone)
 	if end <= at { // the clocks were set back across midnight

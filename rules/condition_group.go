@@ -69,23 +69,29 @@ func (c *compiler) draftGroupedAggregate(d *draft, cond *audience.Aggregate) {
 }
 
 func (c *compiler) draftGroups(d *draft, l *groupLeaf, per *audience.Per, within audience.Window) {
-	l.window, l.need, l.keep = newWindow(within), per.Groups, audience.OccurrencesMax
+	l.window = newWindow(within)
+	l.need = per.Groups
+	l.keep = audience.OccurrencesMax
 	if per.Calendar == "" {
 		l.key, d.width = c.rs.paths.add(per.Path), 1
 	} else {
-		l.period, l.periodZone, l.zoneVaries = per.Calendar, newZoneRule(per.Zone), per.Zone.Trait != ""
+		l.period = per.Calendar
+		l.periodZone = newZoneRule(per.Zone)
+		l.zoneVaries = per.Zone.Trait != ""
 	}
 	if d.value == nil {
 		d.setStateful(l)
 		return
 	}
-	l.perGroup, l.ranks, d.label = 0, true, d.value.def.Of.Label()
+	l.perGroup = 0
+	l.ranks = true
+	d.label = d.value.def.Of.Label()
 	d.setStateful(&groupValue{l, d.value.def.Keep})
 }
 
 // rising reports whether the result is false up to some count and true from there on.
 func (t *threshold) rising() bool {
-	return len(t.flips) == 0 || len(t.flips) == 1 && t.holds(t.settled)
+	return len(t.flips) == 0 || (len(t.flips) == 1 && t.holds(t.settled))
 }
 
 func (l *groupLeaf) zoneRules() []*zoneRule {
@@ -103,11 +109,18 @@ func (l *groupLeaf) canInherit(old leaf) (useful, total bool) {
 
 func (l *groupLeaf) retainsEnoughFor(successor leaf) bool {
 	next, ok := successor.(groupingLeaf)
-	return ok && (l.perGroup == 0 || next.grouped().perGroup > 0 && next.grouped().perGroup <= l.perGroup)
+	if !ok {
+		return false
+	}
+	if l.perGroup == 0 {
+		return true
+	}
+	needed := next.grouped().perGroup
+	return needed > 0 && needed <= l.perGroup
 }
 
 func (l *groupLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
-	w.add(c, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
+	w.add(c, c.admitsEmpty(negated) || (!negated && l.compare.boundedAbove()))
 }
 
 // groupingLeaf is a [groupLeaf], or a leaf that embeds one.
@@ -136,7 +149,8 @@ func (l *groupLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64)
 		return false, membership.Never
 	}
 	ix, refs := l.live(e, i)
-	switch holds = ix.satisfying() >= l.need; {
+	holds = ix.satisfying() >= l.need
+	switch {
 	case l.last == 0:
 		return holds, l.resets(e, refs, holds)
 	case l.rising && !holds:
@@ -151,10 +165,13 @@ func (l *groupLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64)
 	}
 	for gone := 0; gone < len(refs); {
 		at := st.moments[refs[gone].moment()].at
-		if gone = st.before(refs, at+1); gone > groupLookahead && !e.explaining {
+		gone = st.before(refs, at+1)
+		if gone > groupLookahead && !e.explaining {
 			return holds, at + l.last
 		}
-		if ix.moveTo(st, i, at+1); ix.satisfying() >= l.need != holds {
+		ix.moveTo(st, i, at+1)
+		holdsThen := ix.satisfying() >= l.need
+		if holdsThen != holds {
 			return holds, at + l.last
 		}
 	}

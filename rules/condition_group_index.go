@@ -92,13 +92,14 @@ func (l *groupLeaf) index(e *Evaluator, i int) *groupIndex {
 		delete(st.summaries, c)
 	}
 	refs := st.referencesOf(i)
-	if len(refs) > e.unindexedMax || l.ranks && e.large(st.valuesOf(c)) {
+	if len(refs) > e.unindexedMax || (l.ranks && e.large(st.valuesOf(c))) {
 		return e.summaryOf(i, func() summary {
 			return &groupIndex{groupKeys: keys, from: l.from(e), groups: make(map[groupKey]*group), used: -1}
 		}).(*groupIndex)
 	}
 	ix := &e.groupScratch.index
-	if clear(ix.groups); ix.groups == nil {
+	clear(ix.groups)
+	if ix.groups == nil {
 		ix.groups = make(map[groupKey]*group)
 	}
 	*ix = groupIndex{groupKeys: keys, from: l.from(e), groups: ix.groups, stale: ix.stale[:0], ranked: ix.ranked[:0], pool: ix.pool}
@@ -144,7 +145,8 @@ func (ix *groupIndex) added(_ *Evaluator, o occurrence, values []any) {
 func (ix *groupIndex) add(o occurrence, text string) {
 	ix.keyBytes += len(text)
 	g := ix.touch(ix.groupOf(o.at, text))
-	if g.insert(o.moment); o.at >= ix.from {
+	g.insert(o.moment)
+	if o.at >= ix.from {
 		g.count(ix.leaf.of, o.bits, 1)
 	}
 	if ix.slotted() {
@@ -159,7 +161,8 @@ func (ix *groupIndex) removed(o occurrence, values []any) {
 	text := keyAt(values, 0)
 	ix.keyBytes -= len(text)
 	g := ix.touch(ix.groupOf(o.at, text))
-	if g.remove(o.moment); o.at >= ix.from {
+	g.remove(o.moment)
+	if o.at >= ix.from {
 		g.count(ix.leaf.of, o.bits, -1)
 	}
 	if ix.slotted() {
@@ -190,9 +193,12 @@ func (ix *groupIndex) moveTo(st *State, i int, from int64) {
 		return
 	}
 	c, refs := st.records[i].cond, st.referencesOf(i)
-	begin, end, sign := st.before(refs, ix.from), st.before(refs, from), -1
+	begin := st.before(refs, ix.from)
+	end := st.before(refs, from)
+	sign := -1
 	if end < begin {
-		begin, end, sign = end, begin, 1
+		begin, end = end, begin
+		sign = 1
 	}
 	bits, values := st.bitsOf(c), st.valuesOf(c)
 	for at := max(begin, sinceOffset(refs)); at < end; at++ {
@@ -206,11 +212,15 @@ func (ix *groupIndex) moveTo(st *State, i int, from int64) {
 func (ix *groupIndex) satisfying() int {
 	for _, g := range ix.stale {
 		ix.enlist(g, -1)
-		if g.stale, g.holds, g.entry = false, false, nil; g.n > 0 {
+		g.stale = false
+		g.holds = false
+		g.entry = nil
+		if g.n > 0 {
 			g.value, g.latest = g.result(ix.leaf.of), g.moments[len(g.moments)-1]
 			g.holds = ix.leaf.compare.holds(&value{kind: numberValue, number: g.value}, 0)
 		}
-		if ix.enlist(g, 1); len(g.moments) == 0 {
+		ix.enlist(g, 1)
+		if len(g.moments) == 0 {
 			delete(ix.groups, g.key)
 		}
 	}
@@ -224,7 +234,8 @@ func (ix *groupIndex) enlist(g *group, sign int) {
 	if !g.holds {
 		return
 	}
-	if ix.holding += sign; !ix.leaf.ranks {
+	ix.holding += sign
+	if !ix.leaf.ranks {
 		return
 	}
 	if at, _ := slices.BinarySearchFunc(ix.ranked, g, func(a, b *group) int { return compareGroups(b, a) }); sign > 0 {

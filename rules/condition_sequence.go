@@ -251,7 +251,10 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 	}
 	n, folded := e.state.before(e.state.referencesOf(i), before), e.state.before(e.state.referencesOf(i), continued)
 	// The pass reads n events, so it must free a fair share of them.
-	if folded <= max(len(l.steps)+2, n/8) || l.refers() && (l.lifetime || l.absence != nil) {
+	if folded <= max(len(l.steps)+2, n/8) {
+		return
+	}
+	if l.refers() && (l.lifetime || l.absence != nil) {
 		return
 	}
 	old := make([]occurrence, n)

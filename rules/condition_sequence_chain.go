@@ -68,7 +68,9 @@ func (cs *chains) run(e *Evaluator, l *sequenceLeaf, occs []occurrence, values [
 // extend adds the i-th event, as step j, to every prefix that it fits.
 func (cs *chains) extend(e *Evaluator, l *sequenceLeaf, at int64, i, j int, values []any) {
 	next := func(ch chain) {
-		ch.steps, ch.prev, ch.took[j] = j+1, at, uint16(i)
+		ch.steps = j + 1
+		ch.prev = at
+		ch.took[j] = uint16(i)
 		cs.add(l, &ch, j == len(l.steps)-1 && l.inScope(e, &ch))
 	}
 	if j == 0 {
@@ -180,7 +182,9 @@ func (cs *chains) furthest(e *Evaluator, l *sequenceLeaf) (best chain, others in
 				continue
 			}
 			alive++
-			if list[i].steps > best.steps || list[i].steps == best.steps && until > l.until(e, &best) {
+			longer := list[i].steps > best.steps
+			equallyLong := list[i].steps == best.steps
+			if longer || (equallyLong && until > l.until(e, &best)) {
 				best = list[i]
 			}
 		}
@@ -276,7 +280,9 @@ func (l *sequenceLeaf) keepBroken(e *Evaluator, i int, occs []occurrence, gone [
 	for _, m := range matches {
 		ends[m.events[0]] = true
 	}
-	last, width, outlives := uint64(1)<<(len(l.steps)-1), len(l.paths), false
+	last := uint64(1) << (len(l.steps) - 1)
+	width := len(l.paths)
+	outlives := false
 	for at, o := range slices.Backward(occs) {
 		if gone[at] {
 			outlives = outlives || o.bits&(last<<1) != 0
@@ -327,7 +333,8 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, occs []occurrence, values []
 	if ix := l.freshIndex(e, i, occs, values); ix != nil {
 		for _, x := range slices.Backward(ix.live[ix.lastStep()].all.events) {
 			if ix.completes(e, x) {
-				if add(ix.pickedAmong(occs)); l.absence == nil {
+				add(ix.pickedAmong(occs))
+				if l.absence == nil {
 					break
 				}
 			}
@@ -350,7 +357,7 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, occs []occurrence, values []
 // matches. The state's own index would not be deterministic: which chain of several steps it finds depends on
 // its earlier searches, which no snapshot holds.
 func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, occs []occurrence, values []any) *sequenceIndex {
-	if !l.refers() || l.plan.deep && !l.plan.keysOnly {
+	if !l.refers() || l.plan.unbounded() {
 		return nil
 	}
 	own := l.indexOf(e, i)
@@ -360,7 +367,8 @@ func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, occs []occurrence, values
 	ix, width := newSequenceIndex(l), len(l.paths)
 	ix.original = own
 	for at := range occs {
-		if ix.added(e, occs[at], values[at*width:(at+1)*width]); ix.suspended() {
+		ix.added(e, occs[at], values[at*width:(at+1)*width])
+		if ix.suspended() {
 			return nil
 		}
 	}
@@ -371,7 +379,8 @@ func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, occs []occurrence, values
 func (ix *sequenceIndex) pickedAmong(occs []occurrence) (places []int) {
 	for _, x := range slices.Backward(ix.picked[:len(ix.steps)]) {
 		at, _ := slices.BinarySearchFunc(occs, x, func(o occurrence, x *stepEvent) int { return compareMoments(&o.moment, &x.moment) })
-		if places = append(places, at); x.root {
+		places = append(places, at)
+		if x.root {
 			break
 		}
 	}

@@ -69,7 +69,7 @@ func newSequenceIndex(l *sequenceLeaf) *sequenceIndex {
 func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
 	rec := &e.state.records[i]
 	few := int(rec.n) <= e.unindexedMax && (!l.refers() || !e.large(e.state.valuesOf(rec.cond)))
-	if few || l.plan.deep && !l.plan.keysOnly {
+	if few || l.plan.unbounded() {
 		return nil
 	}
 	ix := e.summaryOf(i, func() summary { return newSequenceIndex(l) }).(*sequenceIndex)
@@ -101,7 +101,8 @@ func (ix *sequenceIndex) added(e *Evaluator, o occurrence, values []any) {
 		for i := range ix.bounds {
 			ix.bounds[i].add(x)
 		}
-		if x.live = j >= ix.lastStep() || ix.suspended() || ix.begins(x, ix.earliest(x)); !x.live {
+		x.live = j >= ix.lastStep() || ix.suspended() || ix.begins(x, ix.earliest(x))
+		if !x.live {
 			ix.waiting[j].insert(&ix.plan, x)
 			continue
 		}
@@ -126,7 +127,9 @@ func (ix *sequenceIndex) removed(o occurrence, _ []any) {
 			ix.lists--
 		}
 		ix.setOf(x).remove(x)
-		x.live, x.previous, x.absent = false, nil, nil
+		x.live = false
+		x.previous = nil
+		x.absent = nil
 	}
 }
 
@@ -243,7 +246,8 @@ func (ix *sequenceIndex) furthest(e *Evaluator) int {
 }
 
 func (s *eventSet) insert(p *sequencePlan, x *stepEvent) {
-	if s.all.insert(p, x); s.unkeyed {
+	s.all.insert(p, x)
+	if s.unkeyed {
 		return
 	}
 	for _, key := range x.keys {
@@ -260,7 +264,8 @@ func (s *eventSet) insert(p *sequencePlan, x *stepEvent) {
 }
 
 func (s *eventSet) remove(x *stepEvent) {
-	if s.all.remove(x); s.unkeyed {
+	s.all.remove(x)
+	if s.unkeyed {
 		return
 	}
 	for _, key := range x.keys {
@@ -345,6 +350,9 @@ type sequencePlan struct {
 	deep     bool // it has more steps to backtrack over than searchDepthMax
 }
 
+// unbounded reports whether a search of the index has no acceptable bound, whatever the events are.
+func (p *sequencePlan) unbounded() bool { return p.deep && !p.keysOnly }
+
 type stepPlan struct {
 	key      int   // the path of the key, -1 for none
 	parent   int   // -1 for none
@@ -368,7 +376,7 @@ func newSequencePlan(l *sequenceLeaf) sequencePlan {
 		}
 	}
 	unkeyed := slices.ContainsFunc(p.steps[:len(l.steps)], func(s stepPlan) bool { return s.key < 0 })
-	p.monotone = !l.refers() || p.keysOnly && !unkeyed
+	p.monotone = !l.refers() || (p.keysOnly && !unkeyed)
 	depth := len(l.steps)
 	if l.absence != nil && len(l.absence.refs) > 0 {
 		depth++
@@ -395,7 +403,8 @@ func (p *sequencePlan) addReference(j int, ref *earlierValue) {
 
 // link adds a reference to the tree of keys, if it can be a part of it.
 func (p *sequencePlan) link(j, own int, of stepValue, by refersTo) bool {
-	if by.op != audience.OpEq && by.op != audience.OpIncludes || p.steps[j].key >= 0 {
+	equality := by.op == audience.OpEq || by.op == audience.OpIncludes
+	if !equality || p.steps[j].key >= 0 {
 		return false
 	}
 	folded := by.mode == caseFolded

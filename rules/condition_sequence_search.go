@@ -305,7 +305,9 @@ func (ix *sequenceIndex) extends(e *Evaluator, start, y *stepEvent) bool {
 	if y.step == ix.lastStep() {
 		floor = ix.scope(e, y)
 	}
-	ix.picked[y.step], ix.top, ix.whole = y, y.step, y.step == ix.lastStep() && ix.absence != nil
+	ix.picked[y.step] = y
+	ix.top = y.step
+	ix.whole = y.step == ix.lastStep() && ix.absence != nil
 	for j := y.step; j > start.step; j-- {
 		if !ix.consistent(j) {
 			return false
@@ -320,7 +322,8 @@ func (ix *sequenceIndex) extends(e *Evaluator, start, y *stepEvent) bool {
 // pushSuccessors pushes the events of the next step that may gain a chain by following x.
 func (ix *sequenceIndex) pushSuccessors(start, x *stepEvent) {
 	next, end := x.step+1, membership.Never
-	if len(ix.waiting[next].all.events) == 0 && next == ix.lastStep() || ix.excluded(x, next) {
+	noCandidates := len(ix.waiting[next].all.events) == 0 && next == ix.lastStep()
+	if noCandidates || ix.excluded(x, next) {
 		return
 	}
 	if within := ix.steps[next].within; within > 0 {
@@ -332,7 +335,10 @@ func (ix *sequenceIndex) pushSuccessors(start, x *stepEvent) {
 	stand := ix.standIn(x)
 	push := func(list *eventList) bool {
 		for _, y := range list.after(&x.moment) {
-			if y.at >= end || stand != nil && compareMoments(&y.moment, &stand.moment) > 0 {
+			if y.at >= end {
+				break
+			}
+			if stand != nil && compareMoments(&y.moment, &stand.moment) > 0 {
 				break
 			}
 			ix.candidates = append(ix.candidates, y)
@@ -367,7 +373,8 @@ func (ix *sequenceIndex) standIn(x *stepEvent) *stepEvent {
 	}
 	picked := ix.picked
 	ok := ix.begins(later[at], ix.earliest(later[at]))
-	if ix.picked = picked; !ok {
+	ix.picked = picked
+	if !ok {
 		return nil
 	}
 	return later[at]
@@ -450,7 +457,10 @@ func (b *orderBound) excludes(x *stepEvent, partner int) bool {
 	default:
 		return false
 	}
-	return high < low || high == low && b.strict && !math.IsInf(low, 0)
+	if high == low {
+		return b.strict && !math.IsInf(low, 0)
+	}
+	return high < low
 }
 
 // excluded reports whether some bound leaves an event no partner in an adjacent step.

@@ -347,7 +347,8 @@ func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
 func (e *Evaluator) markBegun() {
 	for i := range e.state.members {
 		rec := &e.state.members[i]
-		if rec.awaitsSlot || rec.raw && !rec.member && e.set.decisions[rec.decision].waitsForSession() {
+		awaitsEntry := rec.raw && !rec.member
+		if rec.awaitsSlot || (awaitsEntry && e.set.decisions[rec.decision].waitsForSession()) {
 			e.mark(rec.decision)
 		}
 	}

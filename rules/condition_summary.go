@@ -25,7 +25,9 @@ func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
 	if s := st.summaries[c]; s != nil {
 		return s
 	}
-	s, width, values := empty(), e.set.conds[c].width, st.valuesOf(c)
+	s := empty()
+	width := e.set.conds[c].width
+	values := st.valuesOf(c)
 	occs := e.occurrencesOf(i)
 	for at := range occs {
 		s.added(e, occs[at], values[at*width:(at+1)*width])

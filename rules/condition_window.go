@@ -193,7 +193,8 @@ type cachedPeriod struct {
 // currentPeriod returns the bounds of a calendar window at e.now.
 func (w *window) currentPeriod(e *Evaluator) (start, end int64) {
 	zone, c := w.zone.location(e), &e.period
-	if c.period != w.period || c.zone != zone && c.zone.String() != zone.String() || e.now < c.start || e.now >= c.end {
+	sameCalendar := c.period == w.period && (c.zone == zone || c.zone.String() == zone.String())
+	if !sameCalendar || e.now < c.start || e.now >= c.end {
 		c.period, c.zone = w.period, zone
 		c.start, c.end = periodBounds(w.period, e.now, zone)
 	}

@@ -41,7 +41,8 @@ func (e *Evaluator) ForwardedWithdrawals(sent map[string]any, linkedAt int64, se
 func (ts Traits) addressDigest(path string) string {
 	address := valueOf(ts.Trusted(path))
 	text, _ := address.asText()
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return ""
 	}
 	folded := valueOf(strings.ToLower(text))

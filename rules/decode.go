@@ -74,7 +74,8 @@ func (x *extractor) topLevel() bool {
 	if x.sc.err != nil {
 		return false
 	}
-	if x.sc.peek(); x.sc.i < len(x.sc.s) {
+	x.sc.peek() // skips white space
+	if x.sc.i < len(x.sc.s) {
 		return x.sc.fail(membership.ReasonNotJSON, "unexpected data after the object")
 	}
 	return true
@@ -215,7 +216,7 @@ func (x *extractor) top(node *pathNode, which int) bool {
 // visit reads the value at a node of the trie.
 func (x *extractor) visit(n *pathNode) bool {
 	first := x.sc.peek()
-	composite := len(n.kids) > 0 && (first == '{' || first == '[' && n.name != "") // properties itself is never a list
+	composite := len(n.kids) > 0 && (first == '{' || (first == '[' && n.name != "")) // properties itself is never a list
 	if !composite && n.slot < 0 {
 		return x.sc.skip()
 	}
@@ -280,7 +281,8 @@ func (x *extractor) flatMember(n *pathNode, name string) bool {
 	if i < 0 {
 		return true
 	}
-	flat, from, depth := n.flat.kids[i], x.sc.i, x.sc.depth
+	flat := n.flat.kids[i]
+	from, depth := x.sc.i, x.sc.depth
 	x.drop(flat)
 	x.flat = append(x.flat, flat)
 	ok := x.visit(flat)
@@ -325,7 +327,8 @@ func (x *extractor) finishKey() bool {
 }
 
 func (x *extractor) finishCall() bool {
-	if x.ev.Untyped = !x.typed && x.eventName != ""; x.ev.Untyped {
+	x.ev.Untyped = !x.typed && x.eventName != ""
+	if x.ev.Untyped {
 		x.callName = "track"
 	}
 	switch x.callName {

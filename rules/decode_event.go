@@ -59,11 +59,24 @@ type Event struct {
 
 // reset clears ev for reuse, and keeps the memory of its values.
 func (ev *Event) reset(rs *RuleSet, body string) {
-	ev.UserID, ev.AnonymousID, ev.PreviousID, ev.MessageID = "", "", "", ""
-	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
-	ev.Verified, ev.Withdrawal, ev.DedupID, ev.context = false, false, "", ""
-	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
+	ev.UserID = ""
+	ev.AnonymousID = ""
+	ev.PreviousID = ""
+	ev.MessageID = ""
+	ev.SessionID = ""
+	ev.Name = ""
+	ev.Traits = nil
+	ev.Public = false
+	ev.Import = nil
+	ev.Verified = false
+	ev.Withdrawal = false
+	ev.DedupID = ""
+	ev.context = ""
+	ev.noID = ""
 	ev.retryID = ""
+	ev.values = ev.values[:0]
+	ev.from = rs
+	ev.body = body
 }
 
 // SetPublishID gives a decoded event its message's Nats-Msg-Id, which may be empty. The payload is part of the

@@ -63,7 +63,8 @@ func (sc *scanner) rest() string {
 // open enters an object or array and reports whether it has a first member. After false, sc.err distinguishes
 // an empty one from an error.
 func (sc *scanner) open(closing byte) bool {
-	if sc.depth++; sc.depth > depthMax {
+	sc.depth++
+	if sc.depth > depthMax {
 		return sc.fail(membership.ReasonTooDeep, "nested deeper than "+strconv.Itoa(depthMax))
 	}
 	sc.i++

@@ -141,7 +141,8 @@ func (t *transcoder) collection(opening, closing byte, length func() (int, error
 	if err != nil {
 		return t.malformed(err.Error())
 	}
-	if t.depth++; t.depth > depthMax {
+	t.depth++
+	if t.depth > depthMax {
 		return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "nested deeper than " + strconv.Itoa(depthMax)}
 	}
 	t.out = append(t.out, opening)
@@ -217,7 +218,8 @@ func (t *transcoder) instant() *membership.Rejection {
 	if err != nil || n < 0 || n > t.r.Len() {
 		return t.malformed("truncated extension")
 	}
-	if id != timestampExtension || n != 4 && n != 8 && n != 12 {
+	timestampSize := n == 4 || n == 8 || n == 12
+	if id != timestampExtension || !timestampSize {
 		return t.malformed("unknown extension")
 	}
 	var raw [12]byte

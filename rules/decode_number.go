@@ -39,8 +39,10 @@ func (sc *scanner) float() (float64, bool) {
 	if point >= 0 {
 		whole, fraction = point-first, i-point-1
 	}
-	leading := whole > 1 && s[first] == '0'
-	if whole == 0 || leading || point >= 0 && fraction == 0 || i < len(s) && s[i]|' ' == 'e' {
+	leadingZero := whole > 1 && s[first] == '0'
+	trailingPoint := point >= 0 && fraction == 0
+	exponent := i < len(s) && s[i]|' ' == 'e'
+	if whole == 0 || leadingZero || trailingPoint || exponent {
 		return sc.floatSlow()
 	}
 	sc.i = i

@@ -109,7 +109,8 @@ func IgnorePlaceholders(body string, p membership.Placeholders) string {
 			anonymousID = id
 		}
 	}
-	if copied == 0 || x.sc.err != nil || userID == "" && anonymousID == "" {
+	noKey := userID == "" && anonymousID == ""
+	if copied == 0 || x.sc.err != nil || noKey {
 		return body
 	}
 	out.WriteString(body[copied:])

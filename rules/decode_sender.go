@@ -68,7 +68,8 @@ func (s *sender) readJSON(body string) {
 			depth--
 		case '"':
 			start := i
-			if i = closingQuote(body, i); depth != 1 || i >= len(body) {
+			i = closingQuote(body, i)
+			if depth != 1 || i >= len(body) {
 				continue
 			}
 			if value, named := strings.CutPrefix(strings.TrimLeft(body[i+1:], " \t\r\n"), ":"); named {

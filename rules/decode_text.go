@@ -36,7 +36,8 @@ func (sc *scanner) textSlow(start, i int) (string, bool) {
 		case c == '\\':
 			buf = append(buf, sc.s[from:i]...)
 			sc.i = i
-			if buf = sc.escape(buf); sc.err != nil {
+			buf = sc.escape(buf)
+			if sc.err != nil {
 				return "", false
 			}
 			i, from = sc.i, sc.i

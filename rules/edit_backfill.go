@@ -80,8 +80,10 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 
 // Needs reports whether new conditions need any part of a key's replayed state for a span.
 func (r *Replay) Needs(span int, st *State) bool {
-	return r.sessions.span == span && len(st.sessions) > 0 ||
-		slices.ContainsFunc(st.records, func(rec conditionRecord) bool { return r.conds[rec.cond].span == span && st.hasEvents(&rec) }) ||
+	if r.sessions.span == span && len(st.sessions) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(st.records, func(rec conditionRecord) bool { return r.conds[rec.cond].span == span && st.hasEvents(&rec) }) ||
 		slices.ContainsFunc(st.sums, func(rec sumRecord) bool { return r.conds[rec.cond].span == span }) ||
 		slices.ContainsFunc(st.members, func(rec membershipState) bool { return r.decisions[rec.decision].span == span }) ||
 		slices.ContainsFunc(st.context, func(rec contextRecord) bool { return r.context[rec.path].span == span })
@@ -163,7 +165,9 @@ func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []in
 		rec, own := &from.records[at], from.appendOccurrences(nil, at)
 		gone := len(own) - len(after(own, later(since, 1)))
 		_, list := from.slicesOf(rec.cond).cut(since)
-		if own = own[gone:]; len(own) == 0 && list == nil || e.replaced.skipsBackfill(rec.cond) {
+		own = own[gone:]
+		empty := len(own) == 0 && list == nil
+		if empty || e.replaced.skipsBackfill(rec.cond) {
 			continue
 		}
 		i, ok := e.state.search(rec.cond)

@@ -115,7 +115,9 @@ func (e *Evaluator) collectHeld(diff *ruleDiff, b *Backfill) (held []membershipS
 		for _, from := range h.from {
 			old := e.record(from.decision)
 			if old.raw && (!rec.raw || old.since < rec.since) && !slices.ContainsFunc(from.doubtful, found) {
-				rec.raw, rec.since, rec.bySchedule = true, old.since, old.bySchedule
+				rec.raw = true
+				rec.since = old.since
+				rec.bySchedule = old.bySchedule
 			}
 		}
 		if rec.raw {

@@ -66,7 +66,8 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	diff.deleted = diff.deleted[:0]
 	scope := rs.ScopeOf(e.key)
 	rescoped := scope != e.set.ScopeOf(e.key)
-	if e.collectDeletedExits(diff, rescoped); rescoped {
+	e.collectDeletedExits(diff, rescoped)
+	if rescoped {
 		e.rescope(scope)
 	}
 	if rescoped && scope == "" {
@@ -75,7 +76,9 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	inherited, held := e.collectInherited(diff), e.collectHeld(diff, b)
 	changes, ledger := e.collectChanges(diff), e.inheritedLedger(diff)
 	if e.Heirless {
-		inherited, held, changes = nil, nil, nil
+		inherited = nil
+		held = nil
+		changes = nil
 	}
 	e.remap(diff)
 	e.waits.remap(diff)

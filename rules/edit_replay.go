@@ -206,7 +206,7 @@ func (c *condition) dependsOnTraits() bool {
 		return true
 	}
 	return slices.ContainsFunc(c.selectors(), func(s Selector) bool {
-		return s.Call == audience.Identify || s.Call == audience.GroupCall && c.scope != 0
+		return s.Call == audience.Identify || (s.Call == audience.GroupCall && c.scope != 0)
 	})
 }
 

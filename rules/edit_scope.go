@@ -159,13 +159,18 @@ func (e *Evaluator) stale(d decisionIndex) bool {
 	if dec.audience.Definition == nil {
 		return false // the duration of a held condition is part of its identity
 	}
-	life, member, due := e.lifecycle(d, false), false, membership.Never
+	life := e.lifecycle(d, false)
+	member := false
+	due := membership.Never
 	if rec.member {
 		member, due = e.stay(dec, rec, life)
 	} else if raw {
 		member, due = e.admit(dec, &rec, &life, false) // not as a new entry, which would take a slot
 	}
-	return member != rec.member || due < rec.wake || member && e.staleHoldout(dec, rec.heldOut)
+	if member != rec.member || due < rec.wake {
+		return true
+	}
+	return member && e.staleHoldout(dec, rec.heldOut)
 }
 
 // staleHoldout reports whether [Evaluator.holdsOut] would enroll a member, or give another result.
@@ -175,7 +180,10 @@ func (e *Evaluator) staleHoldout(dec *decision, heldOut bool) bool {
 		return heldOut
 	}
 	t := e.state.measurement(m.id)
-	return t.heldOut != heldOut || dec.audience.Status == audience.Active && !t.enrolled() && !m.newEntriesOnly
+	if t.heldOut != heldOut {
+		return true
+	}
+	return dec.audience.Status == audience.Active && !t.enrolled() && !m.newEntriesOnly
 }
 
 // HasStaleDecision reports whether the rule set would make any decision differently at the evaluator's time. The

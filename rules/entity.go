@@ -154,6 +154,8 @@ func (e *Evaluator) rescope(to string) {
 	before := *e.state
 	e.Forget()
 	if to != "" {
-		e.state.known, e.state.Traits, e.state.latest = before.known, before.Traits, before.latest
+		e.state.known = before.known
+		e.state.Traits = before.Traits
+		e.state.latest = before.latest
 	}
 }

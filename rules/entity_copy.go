@@ -35,7 +35,8 @@ func (rs *RuleSet) Copies(ev *Event, eventTime int64) []Copy {
 		}
 		ev = ev.under(rs)
 		c := Copy{Entity: e.Entity}
-		if c.Key, c.Rejection = rs.keyIn(ev, e); c.Key != "" {
+		c.Key, c.Rejection = rs.keyIn(ev, e)
+		if c.Key != "" {
 			c.Body = copyBody(ev, c.Key, eventTime)
 		}
 		all = append(all, c)
@@ -45,7 +46,10 @@ func (rs *RuleSet) Copies(ev *Event, eventTime int64) []Copy {
 
 // Takes reports whether the events of a call type and name are copied to an entity, if they have its id.
 func Takes(e *audience.Entity, call audience.CallType, name string) bool {
-	return call == audience.GroupCall && e.Groups || call <= audience.Screen && Names(e.Events).Has(name)
+	if call == audience.GroupCall && e.Groups {
+		return true
+	}
+	return call <= audience.Screen && Names(e.Events).Has(name)
 }
 
 // keyIn returns the entity's key that an event names, or "" if it has no id. The event's own groupId, which
@@ -58,7 +62,8 @@ func (rs *RuleSet) keyIn(ev *Event, e entity) (membership.UserKey, *membership.R
 		}
 	}
 	path := e.ID
-	if ev.Call == audience.GroupCall || path == "context.groupId" && v.kind == missingValue {
+	lacksContextID := path == "context.groupId" && v.kind == missingValue
+	if ev.Call == audience.GroupCall || lacksContextID {
 		path = "groupId"
 		v = valueAt(memberAt(ev.body, path))
 	}
@@ -66,7 +71,7 @@ func (rs *RuleSet) keyIn(ev *Event, e entity) (membership.UserKey, *membership.R
 	key := membership.EntityKey(e.Name, id)
 	var fault string
 	switch {
-	case v.kind == missingValue || v.kind == textValue && id == "":
+	case v.kind == missingValue, v.kind == textValue && id == "":
 		return "", nil
 	case v.kind != textValue && v.kind != numberValue:
 		fault = "is neither text nor a number"
@@ -143,5 +148,5 @@ func (rs *RuleSet) DecodeCopy(ev *Event, body []byte) error {
 // SetsTraits reports whether the event's traits are merged into its key's: it is an identify call, or a group
 // call of an entity's key.
 func (ev *Event) SetsTraits() bool {
-	return ev.Call == audience.Identify || ev.Call == audience.GroupCall && ev.from != nil && ev.from.scopes.Index(ev.Key) >= 0
+	return ev.Call == audience.Identify || (ev.Call == audience.GroupCall && ev.from != nil && ev.from.scopes.Index(ev.Key) >= 0)
 }

@@ -120,7 +120,9 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 		t.distrustTraits()
 	case CopyTransfer:
 		fields := r.List()
-		t.body, t.Sender, t.dedupID = r.Text(), Owner{r.Text(), r.Text(), t.Link.At}, r.Text()
+		t.body = r.Text()
+		t.Sender = Owner{UserID: r.Text(), AnonymousID: r.Text(), At: t.Link.At}
+		t.dedupID = r.Text()
 		if fields == copyFields || fields == copyFields+1 {
 			t.Ingested, t.SignedIn = r.Int(), r.Bool()
 		} else if fields != copyFields17 {
@@ -133,7 +135,9 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 		if rejection := rs.decodeInto(t.Event, t.body); rejection != nil {
 			r.Fail("the copied event: %v", rejection)
 		}
-		t.Event.UserID, t.Event.Timestamp, t.Event.DedupID = "", t.Link.At, t.dedupID
+		t.Event.UserID = ""
+		t.Event.Timestamp = t.Link.At
+		t.Event.DedupID = t.dedupID
 	case OwnedTransfer:
 		t.Owned = ReadOwned(r)
 	case SlotTransfer:

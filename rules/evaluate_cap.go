@@ -88,7 +88,8 @@ func (e *Evaluator) takeSlots(dec *decision, rec *membershipState, newEntry bool
 			due = max(due, e.limitEnd(&e.set.decisions[of], e.lifecycle(of, false).entries))
 		}
 	}
-	if rec.awaitsSlot = due > e.now; rec.awaitsSlot {
+	rec.awaitsSlot = due > e.now
+	if rec.awaitsSlot {
 		return false, due
 	}
 	if newEntry && dec.audience.Status != audience.Shadow {
@@ -117,7 +118,8 @@ func (e *Evaluator) entered(dec *decision, entries []int64) (n int, next int64) 
 	case audience.PerDay:
 		from, next = periodBounds(audience.PeriodDay, e.now, dec.day.location(e))
 	case audience.PerWindow:
-		if from = e.now - int64(m.Within) + 1; len(entries) >= m.Count {
+		from = e.now - int64(m.Within) + 1
+		if len(entries) >= m.Count {
 			next = later(entries[len(entries)-m.Count], m.Within)
 		}
 	case audience.PerLifetime:

@@ -57,7 +57,11 @@ func (e *Evaluator) lacksSession(dec *decision) bool {
 // through.
 func (d *decision) waitsForSession() bool {
 	a := d.audience.Definition
-	return a != nil && (a.OnSessionEnd == audience.ExitOnSessionEnd || a.MaxEntries != nil && a.MaxEntries.Per == audience.PerSession)
+	if a == nil {
+		return false
+	}
+	limitedPerSession := a.MaxEntries != nil && a.MaxEntries.Per == audience.PerSession
+	return a.OnSessionEnd == audience.ExitOnSessionEnd || limitedPerSession
 }
 
 // Change is one membership that an evaluation changed.
@@ -253,7 +257,7 @@ func (e *Evaluator) published(d decisionIndex, was membershipState) membershipSt
 
 // stay decides whether a member remains one, and returns the next deadline.
 func (e *Evaluator) stay(dec *decision, rec membershipState, life lifecycleRecord) (member bool, due int64) {
-	if dec.paused() || e.sessionEnded && dec.exitsWithSession() {
+	if dec.paused() || (e.sessionEnded && dec.exitsWithSession()) {
 		return false, membership.Never
 	}
 	if rec.raw && e.now < dec.start { // an edit has postponed the start
@@ -277,10 +281,12 @@ func (e *Evaluator) admit(dec *decision, rec *membershipState, life *lifecycleRe
 	if e.now >= dec.end || e.lacksSession(dec) {
 		return false, membership.Never
 	}
-	if due = e.nextOpening(dec, e.earliestEntry(dec, life)); due > e.now {
+	due = e.nextOpening(dec, e.earliestEntry(dec, life))
+	if due > e.now {
 		return false, min(due, dec.end)
 	}
-	if member, due = e.takeSlots(dec, rec, newEntry); member && dec.countsEntry(newEntry) {
+	member, due = e.takeSlots(dec, rec, newEntry)
+	if member && dec.countsEntry(newEntry) {
 		life.addEntry(dec.limit, e.now)
 	}
 	return member, min(due, dec.end)
@@ -312,7 +318,9 @@ func (e *Evaluator) lifecycle(d decisionIndex, turned bool) lifecycleRecord {
 // storeLifecycle stores the parts of a lifecycle record that are still needed, or removes it.
 func (e *Evaluator) storeLifecycle(dec *decision, rec membershipState, life lifecycleRecord) {
 	a := dec.audience.Definition
-	waits := rec.raw && a.HoldFor > 0 || rec.member && !rec.raw
+	usesHoldFor := rec.raw && a.HoldFor > 0
+	lingers := rec.member && !rec.raw
+	waits := usesHoldFor || lingers
 	cools := life.exited && later(life.exitAt, a.Cooldown) > e.now
 	counts := len(life.entries) > 0 && a.MaxEntries != nil
 	life.exited = cools
@@ -353,11 +361,15 @@ func (e *Evaluator) emitChange(d decisionIndex, was, rec membershipState) {
 	}
 	moves := before != shadow || was.heldOut != rec.heldOut
 	if was.member && (!rec.member || moves) {
-		c.Kind, c.Shadow, c.HeldOut = membership.Exited, before, was.heldOut
+		c.Kind = membership.Exited
+		c.Shadow = before
+		c.HeldOut = was.heldOut
 		e.append(dec.maxKey, c)
 	}
 	if rec.member && (!was.member || moves) {
-		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.heldOut
+		c.Kind = membership.Entered
+		c.Shadow = shadow
+		c.HeldOut = rec.heldOut
 		if !was.member && !was.grant {
 			c.WaitCause = cmp.Or(e.waits.entryCause(rec), c.WaitCause)
 			c.Expected = e.waits.expects(d)

@@ -110,7 +110,9 @@ func (e *Evaluator) endInterruptions() {
 		}
 		at := e.restoresAt(rec.decision)
 		before, noted := e.waits.restoring[rec.decision]
-		if rec.member && rec.raw || at == membership.Never || noted && at > before {
+		restored := rec.member && rec.raw
+		postponed := noted && at > before
+		if restored || at == membership.Never || postponed {
 			rec.interrupted = false
 			e.storeRecord(rec)
 		}

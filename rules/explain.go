@@ -175,7 +175,8 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	}
 	if l, ok := l.(interface{ comparison() comparison }); ok {
 		if v := valueOf(r.Observed); l.comparison().uncomparable(&v) {
-			if x.Unread = "it is not a number or date"; l.comparison().versioned() {
+			x.Unread = "it is not a number or date"
+			if l.comparison().versioned() {
 				x.Unread = "it is not a version"
 			}
 		}

@@ -73,7 +73,10 @@ type uncomparableCounts struct {
 // use switches to a later rule set, and keeps the counts of the conditions that remain. Users switch one by
 // one; events of those still under the previous rule set are not counted.
 func (u *uncomparableCounts) use(rs *RuleSet) {
-	if u.of == rs || u.of != nil && rs.revision < u.of.revision {
+	if u.of == rs {
+		return
+	}
+	if u.of != nil && rs.revision < u.of.revision {
 		return
 	}
 	before := *u

@@ -88,7 +88,9 @@ func (x *extractor) finishImport() bool {
 	if x.ev.Public || message == nil {
 		return x.reject(membership.ReasonUnknownType, `the type "import" is reserved for usher import`)
 	}
-	x.ev.Call, x.ev.Name, x.ev.Import = audience.Track, ImportName, message
+	x.ev.Call = audience.Track
+	x.ev.Name = ImportName
+	x.ev.Import = message
 	return true
 }
 
@@ -119,7 +121,8 @@ func readImport(body string) (message *Import) {
 			}
 		}
 		others[len(others)-1] = '}'
-		if message = (&Import{Events: events}); json.Unmarshal(others, message) != nil {
+		message = &Import{Events: events}
+		if json.Unmarshal(others, message) != nil {
 			return nil
 		}
 	}
@@ -196,16 +199,20 @@ func (e *Evaluator) Import(message *Import) *Importer {
 func (im *Importer) Next() (at int64, ok bool) { return im.mark.at, !im.ended }
 
 func (im *Importer) advance(first bool) {
-	if im.ended = im.read == len(im.message.Events); im.ended {
+	im.ended = im.read == len(im.message.Events)
+	if im.ended {
 		return
 	}
 	fields, _ := strings.CutPrefix(im.message.Events[im.read], "{")
 	im.read++
 	im.refused = im.e.set.decodeInto(&im.event, `{"userId":"-",`+fields)
-	if at := im.event.Timestamp; im.refused == nil && (at == membership.Never || !first && at < im.mark.at) {
+	undated := im.event.Timestamp == membership.Never
+	outOfOrder := !first && im.event.Timestamp < im.mark.at
+	if im.refused == nil && (undated || outOfOrder) {
 		im.refused = &membership.Rejection{Reason: membership.ReasonBadTimestamp, Detail: "imported events need timestamps in ascending order"}
 	}
-	if im.ended = im.refused != nil; im.ended {
+	im.ended = im.refused != nil
+	if im.ended {
 		return
 	}
 	name := importedName(&im.event)
@@ -239,7 +246,13 @@ func (im *Importer) Count() {
 	copied := im.liveCopy()
 	for _, f := range e.fed {
 		t := im.targets[f.cond]
-		if c := t.cutoffOf(ev); c != nil && (im.mark.at < min(c.Before, e.now) || copied > 0 && im.mark.at <= e.now) {
+		c := t.cutoffOf(ev)
+		if c == nil {
+			continue
+		}
+		beforeCutoff := im.mark.at < min(c.Before, e.now)
+		hasLiveCopy := copied > 0 && im.mark.at <= e.now
+		if beforeCutoff || hasLiveCopy {
 			im.feed(f, t, c.Live, copied)
 		}
 	}
@@ -301,11 +314,14 @@ func (im *Importer) feed(f fed, t *importTarget, liveSince, copied int64) {
 		}
 	}
 	if t.at != im.mark.at {
-		if t.at, t.tied = im.mark.at, 0; t.at == im.began {
+		t.at = im.mark.at
+		t.tied = 0
+		if t.at == im.began {
 			t.tied = im.earlier
 		}
 	}
-	if copied > 0 && copied >= liveSince || copied != 0 && t.tied < liveDuplicates(cond, f.as, t.live, t.at, t.at+im.resolution()) {
+	countedLive := copied > 0 && copied >= liveSince
+	if countedLive || (copied != 0 && t.tied < liveDuplicates(cond, f.as, t.live, t.at, t.at+im.resolution())) {
 		t.tied++
 		return // it also arrived live
 	}

@@ -180,7 +180,9 @@ func (l *ImportLedger) add(added []importEntry) {
 
 // complete fills in the fields that another entry of the same event has.
 func (x *importEntry) complete(other *importEntry) {
-	x.id, x.ingested, x.liveAt = cmp.Or(x.id, other.id), cmp.Or(x.ingested, other.ingested), cmp.Or(x.liveAt, other.liveAt)
+	x.id = cmp.Or(x.id, other.id)
+	x.ingested = cmp.Or(x.ingested, other.ingested)
+	x.liveAt = cmp.Or(x.liveAt, other.liveAt)
 	if len(other.sums) > 0 && !slices.Equal(x.sums, other.sums) {
 		x.sums = sortedSet(slices.Concat(x.sums, other.sums))
 	}

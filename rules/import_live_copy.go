@@ -94,7 +94,8 @@ func (e *Evaluator) feedCopy() {
 	live, original := e.position, &e.liveCopy.of
 	for _, f := range e.fed {
 		cond := &e.set.conds[f.cond]
-		if e.position = live; cond.spans.lookback > 0 {
+		e.position = live
+		if cond.spans.lookback > 0 {
 			if e.liveCopy.again || slices.Contains(original.sums, cond.id) {
 				continue
 			}

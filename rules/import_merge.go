@@ -15,7 +15,8 @@ import (
 // hashes. The rejection says that some event may count twice.
 func (e *Evaluator) MergeImports(t *Transfer, counted []uint64) *membership.Rejection {
 	own := e.ledger
-	if own == nil && t.Imports == nil || t.history == nil {
+	noImports := own == nil && t.Imports == nil
+	if noImports || t.history == nil {
 		return nil
 	}
 	e.ledger = own.with(t.Imports)
@@ -99,7 +100,10 @@ func (e *Evaluator) copiesAmong(c condIndex, occs, others []occurrence) (copies 
 		return both || o.imported()
 	})
 	for i, imported := range others {
-		if !imported.imported() || i > 0 && sameEvent(imported, others[i-1]) {
+		if !imported.imported() {
+			continue
+		}
+		if i > 0 && sameEvent(imported, others[i-1]) {
 			continue
 		}
 		first, last := sameTimes(imported.at)

@@ -215,8 +215,12 @@ func (s *ImportSample) Add(call audience.CallType, name string, at int64, event 
 func (p *sampledPath) search(event string, decoded func() map[string]any) bool {
 	const namedEventsMax = 100 // of which the names are collected
 	last := p.path.rest[strings.LastIndexByte(p.path.rest, '.')+1:]
-	if p.events++; p.found || p.events > namedEventsMax && !strings.Contains(event, last) && !strings.Contains(event, `\`) {
-		return p.found
+	p.events++
+	if p.found {
+		return true
+	}
+	if p.events > namedEventsMax && !strings.Contains(event, last) && !strings.Contains(event, `\`) {
+		return false
 	}
 	object, _ := decoded()[p.path.top].(map[string]any)
 	if p.events <= namedEventsMax {

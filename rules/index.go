@@ -31,7 +31,10 @@ type slotComparison struct {
 }
 
 func (m *matcher) matches(e *Evaluator, now int64) bool {
-	if m.scope != e.scope || m.trustedOnly && !e.cel.ev.trusted() {
+	if m.scope != e.scope {
+		return false
+	}
+	if m.trustedOnly && !e.cel.ev.trusted() {
 		return false
 	}
 	if m.serverOnly && e.cel.ev.Public {

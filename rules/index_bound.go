@@ -100,7 +100,8 @@ func (v *value) extremes() (low, high float64, ok bool) {
 		switch {
 		case !isNumber:
 		case !ok:
-			low, high, ok = n, n, true
+			low, high = n, n
+			ok = true
 		default:
 			low, high = min(low, n), max(high, n)
 		}

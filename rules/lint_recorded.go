@@ -318,7 +318,8 @@ func (s *Sightings) checkByName(at eventName, decoded func() map[string]any, now
 	}
 	left := s.byName[at][:0]
 	for _, sg := range s.byName[at] {
-		if s.checkEvent(sg, decoded, now); !sg.enough() {
+		s.checkEvent(sg, decoded, now)
+		if !sg.enough() {
 			left = append(left, sg)
 		}
 	}

@@ -57,5 +57,7 @@ func celEqualities(e ast.Expr) []*audience.Comparison {
 // adviseForCEL replaces the advice for a comparison. An expression cannot be marked as meant, so it gets a note.
 func (m *misreading) adviseForCEL() {
 	m.advice = "if they are meant, list the spellings with in, or compare after lowerAscii()"
-	m.changes, m.markable, m.isNote = nil, false, true
+	m.changes = nil
+	m.markable = false
+	m.isNote = true
 }

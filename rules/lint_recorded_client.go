@@ -39,7 +39,8 @@ type sentCounts struct {
 
 func (s *sentCounts) at(path ...string) *sentCounts {
 	for _, key := range path {
-		if s = s.below[key]; s == nil {
+		s = s.below[key]
+		if s == nil {
 			return &sentCounts{}
 		}
 	}

@@ -356,7 +356,9 @@ type misreading struct {
 
 // stateFact gives the reason for the difference in place of an edit, which would be a guess at the author's intent.
 func (m *misreading) stateFact(reason string) {
-	m.advice, m.changes, m.doubtful = reason, nil, true
+	m.advice = reason
+	m.changes = nil
+	m.doubtful = true
 }
 
 // fixSender is the advice where no edit exists.

@@ -26,7 +26,8 @@ type currencyCheck struct {
 // newCurrencyCheck returns nil unless the paths that an aggregate reads name an amount in the event's currency.
 func newCurrencyCheck(c *audience.Aggregate, paths ...string) *currencyCheck {
 	numeric := slices.Contains([]audience.AggregateKind{audience.Sum, audience.Avg, audience.Min, audience.Max}, c.Kind)
-	if !numeric || c.Per != nil && c.Per.Path == "currency" {
+	perCurrency := c.Per != nil && c.Per.Path == "currency"
+	if !numeric || perCurrency {
 		return nil
 	}
 	check := &currencyCheck{of: c, counts: make(map[string]int)}

@@ -83,7 +83,8 @@ func (s *Sightings) checkCopies(ev *Event, now int64) {
 		var copied Event
 		switch {
 		case c.Rejection != nil:
-			if check.rejected++; check.why == "" {
+			check.rejected++
+			if check.why == "" {
 				check.why = c.Rejection.Detail
 			}
 		case c.Key == "":

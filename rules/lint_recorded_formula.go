@@ -81,7 +81,7 @@ func (sg *matchCheck) skippedByFormula() audience.Diagnostics {
 // formulaFindings reports a formula that failed on some recorded events, or had a result for none.
 func (sg *matchCheck) formulaFindings() audience.Diagnostics {
 	f := sg.formula
-	if f == nil || f.failed == 0 && f.results > 0 {
+	if f == nil || (f.failed == 0 && f.results > 0) {
 		return nil
 	}
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}

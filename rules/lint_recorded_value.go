@@ -152,7 +152,8 @@ func (s *samples) add(of string, x *value) {
 	if slices.Contains(s.texts, text) {
 		return
 	}
-	if s.more = len(s.texts) == samplesMax; !s.more {
+	s.more = len(s.texts) == samplesMax
+	if !s.more {
 		s.texts = append(s.texts, text)
 	}
 }
@@ -205,7 +206,8 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 		return d, true
 	}
 	for _, path := range v.paths {
-		if d.Remedy = path.gatewayRemedy(); d.Remedy != "" {
+		d.Remedy = path.gatewayRemedy()
+		if d.Remedy != "" {
 			return d, true
 		}
 	}

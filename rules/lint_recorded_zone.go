@@ -49,7 +49,8 @@ func (z *zoneCheck) take(traits map[string]any, zones *audience.Zones) {
 	if v.kind == missingValue || blank {
 		return
 	}
-	if z.found++; v.zone(zones) == nil {
+	z.found++
+	if v.zone(zones) == nil {
 		z.unknown++
 		z.badSamples.add("", &v)
 	}

@@ -72,7 +72,8 @@ func (j *celLinter) expression(text string) *celExpression {
 	}
 	x.paths = celPaths(checked.NativeRep().Expr())
 	x.mentioned = celMentions(checked.NativeRep().Expr())
-	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
+	x.test, _ = j.compiler.test(text)
+	if x.test != nil { // a formula need not be boolean
 		x.Expression = j.possibleResults(checked)
 	}
 	x.Mixed = celMixed(checked.NativeRep())

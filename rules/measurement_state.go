@@ -61,7 +61,8 @@ func (s *State) putMeasurement(t measurementState) {
 	if found {
 		i++
 	}
-	if all = append(all, old[i:]...); len(all) == 0 {
+	all = append(all, old[i:]...)
+	if len(all) == 0 {
 		s.measurements = nil
 		return
 	}
@@ -99,7 +100,8 @@ func (s *State) measurementsReach(at int64) bool {
 	if s.measurements == nil {
 		return false
 	}
-	return s.enrolledBy(at) && !s.historyReaches(math.MaxInt64) || s.goalsReach(at)
+	expiredEnrollment := s.enrolledBy(at) && !s.historyReaches(math.MaxInt64)
+	return expiredEnrollment || s.goalsReach(at)
 }
 
 // goalsReach reports whether the state has a goal event at or before an instant.
@@ -189,7 +191,8 @@ func (s *State) writeMeasurements(w *SnapshotWriter) {
 		w.Int(t.at)
 		w.Uint(uint64(t.rank))
 		w.Bool(t.heldOut)
-		if w.Bool(t.mixed); t.reach != reachUnknown {
+		w.Bool(t.mixed)
+		if t.reach != reachUnknown {
 			w.Uint(uint64(t.reach))
 		}
 		for _, g := range t.goals {
@@ -246,7 +249,8 @@ func (s *State) readMeasurements(r *SnapshotReader) {
 		if fields%2 == 1 {
 			t.reach = reachState(r.Count(int64(reached)))
 		}
-		if fields < 0 || len(all) > 0 && all[len(all)-1].id >= t.id {
+		outOfOrder := len(all) > 0 && all[len(all)-1].id >= t.id
+		if fields < 0 || outOfOrder {
 			r.Fail("a measurement is malformed or out of order")
 		}
 		for range fields / 2 {

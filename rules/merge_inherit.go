@@ -146,7 +146,10 @@ func (r *SnapshotReader) findSuccessors(rs *RuleSet) {
 	sent := r.sentConditions()
 	for i := range rs.conds {
 		c := &rs.conds[i]
-		if _, listed := r.signatures[c.id]; listed || c.signature == 0 || c.keepsTotal && !rs.isNextEditAfter(r.revision) {
+		if _, listed := r.signatures[c.id]; listed || c.signature == 0 {
+			continue
+		}
+		if c.keepsTotal && !rs.isNextEditAfter(r.revision) {
 			continue
 		}
 		var from []sentCondition
@@ -225,7 +228,10 @@ func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 		records[rec.cond] = rec
 		states[rec.cond] = inFlightState{slicedState: slicedState{occs: s.appendOccurrences(nil, i)}, values: s.valuesOf(rec.cond)}
 	}
-	s.records, s.references, s.bits, s.values = nil, nil, nil, nil
+	s.records = nil
+	s.references = nil
+	s.bits = nil
+	s.values = nil
 	for _, c := range slices.Sorted(maps.Keys(records)) {
 		s.append(&rs.conds[c], records[c], states[c].occs, states[c].values)
 	}
@@ -270,7 +276,9 @@ func (s inFlightState) with(other inFlightState, cond *condition, shared overlap
 	if surplus := len(out.occs) - limit; surplus > 0 && cond.hasSlices {
 		out.slicedState = out.folded(surplus)
 	} else if surplus > 0 {
-		out.occs, out.values, out.truncated = out.occs[surplus:], out.values[surplus*width:], true
+		out.occs = out.occs[surplus:]
+		out.values = out.values[surplus*width:]
+		out.truncated = true
 	}
 	return out
 }

@@ -22,7 +22,8 @@ func (e *Evaluator) joinLingers(history *State, before Traits) {
 		}
 		j, ok := searchMember(history.members, life.decision)
 		check := lingerCheck{e: e, holder: st, other: history, traits: before, until: life.flippedAt}
-		if !e.record(life.decision).grant || ok && history.members[j].raw || check.affects(life.decision) {
+		trueOfHistory := ok && history.members[j].raw
+		if !e.record(life.decision).grant || trueOfHistory || check.affects(life.decision) {
 			life.flippedAt = membership.Never
 		}
 	}
@@ -31,7 +32,9 @@ func (e *Evaluator) joinLingers(history *State, before Traits) {
 		if !ok || life.flippedAt == membership.Never {
 			continue
 		}
-		if theirs := history.members[j]; theirs.raw || !theirs.member && !theirs.grant {
+		theirs := history.members[j]
+		lingers := !theirs.raw && (theirs.member || theirs.grant)
+		if !lingers {
 			continue
 		}
 		check := lingerCheck{e: e, holder: history, other: st, traits: history.Traits, until: min(life.flippedAt, e.now)}

@@ -18,7 +18,8 @@ func (e *Evaluator) Cut(since, at int64) *State {
 	older := e.cut(since)
 	left := slices.Clone(e.beforeCut)
 	history := e.cut(at)
-	if e.beforeCut = left; history != nil {
+	e.beforeCut = left
+	if history != nil {
 		older.moveLifecycles(history)
 		if len(history.sums) == 0 { // totals cannot be divided
 			history.sums, older.sums = older.sums, nil
@@ -76,8 +77,14 @@ func (s *State) reaches(at int64) bool { return s.historyReaches(at) || s.measur
 
 // historyReaches is reaches without measurements.
 func (s *State) historyReaches(at int64) bool {
-	return (s.sessionsBefore > 0 || len(s.sums) > 0) && s.beganBy(at) || s.latest != position{} && s.latest.at <= at ||
-		s.slicesReach(at) ||
+	hasCountedData := s.sessionsBefore > 0 || len(s.sums) > 0
+	if hasCountedData && s.beganBy(at) {
+		return true
+	}
+	if s.latest != (position{}) && s.latest.at <= at {
+		return true
+	}
+	return s.slicesReach(at) ||
 		slices.ContainsFunc(s.sessions, func(v session) bool { return v.begin <= at }) ||
 		s.archived().upTo(at) > 0 ||
 		slices.ContainsFunc(s.passive, func(x passiveEvent) bool { return x.at <= at }) ||
@@ -162,7 +169,8 @@ func (e *Evaluator) MergeHistory(t *Transfer) *membership.Rejection {
 		reserve = 0
 	}
 	traits, left := st.Traits.join(theirs, e.traitRules(), reserve)
-	if st.Traits = traits; !t.Recalled && !t.Late {
+	st.Traits = traits
+	if !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}
 	if t.Recalled {
@@ -277,7 +285,8 @@ func (e *Evaluator) CutTransfer(t *Transfer, since, at int64) (gone *State) {
 	}
 	defer func() { t.empty = gone != nil && !t.history.reaches(membership.Never) }()
 	t.history = e.withState(t.history, func() {
-		if gone = e.Cut(since, at); gone != nil && e.state.reaches(membership.Never) {
+		gone = e.Cut(since, at)
+		if gone != nil && e.state.reaches(membership.Never) {
 			gone.moveLifecycles(e.state)
 		}
 	})
@@ -338,6 +347,8 @@ func (e *Evaluator) withState(st *State, happen func()) *State {
 	for _, d := range e.queue {
 		e.queued[d] = false
 	}
-	e.touched, e.queue, e.beforeCut = e.touched[:0], e.queue[:0], e.beforeCut[:0]
+	e.touched = e.touched[:0]
+	e.queue = e.queue[:0]
+	e.beforeCut = e.beforeCut[:0]
 	return st
 }

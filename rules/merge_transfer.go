@@ -253,7 +253,8 @@ func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, e
 	t := &Transfer{from: rs, payload: payload}
 	t.readHead(r)
 	t.readCounted(r)
-	if r.readSignatures(t.version); !successors {
+	r.readSignatures(t.version)
+	if !successors {
 		r.signatures = nil
 	}
 	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.successorsOf(rs, sum) })
@@ -284,11 +285,13 @@ func (t *Transfer) For(rs *RuleSet) *Transfer {
 
 func (t *Transfer) readHead(r *SnapshotReader) {
 	fields := r.List()
-	if t.version = r.Uint(); t.version < 2 || t.version > transferVersion {
+	t.version = r.Uint()
+	if t.version < 2 || t.version > transferVersion {
 		r.Fail("version %d, not %d", t.version, transferVersion)
 	}
 	optional := fields - transferFields(t.version)
-	if optional < 0 || optional > 2 || optional > 0 && t.version < 6 {
+	predatesOptional := t.version < 6
+	if optional < 0 || optional > 2 || (optional > 0 && predatesOptional) {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
 	t.Kind = TransferKind(r.Count(int64(AddressTransfer)))

@@ -347,7 +347,8 @@ func readTrait(r *SnapshotReader, mayHide bool) trait {
 	t := trait{name: r.Text()}
 	t.value, t.public = r.Plain(depthMax), r.Bool()
 	t.read(r)
-	if t.untrusted = t.public; optional > 0 {
+	t.untrusted = t.public
+	if optional > 0 {
 		t.untrusted = r.Bool()
 		optional--
 	}
@@ -401,7 +402,9 @@ func (s *State) readTraits(r *SnapshotReader) {
 // not have it, which is valid only in a transfer.
 func (r *SnapshotReader) condition(rs *RuleSet, id uint64, last int) (c condIndex, ok bool) {
 	c, ok = rs.condition(id)
-	if r.err == nil && (!ok && !r.lenient || ok && int(c) <= last) {
+	unknown := !ok && !r.lenient
+	outOfOrder := ok && int(c) <= last
+	if r.err == nil && (unknown || outOfOrder) {
 		r.Fail("condition %x is unknown or out of order", id)
 	}
 	return c, ok && r.err == nil
@@ -412,7 +415,8 @@ func (s *State) readMoments(r *SnapshotReader) {
 	last := moment{}
 	for range n {
 		m := r.moment(last.at)
-		if m == (moment{}) || len(s.moments) > 0 && compareMoments(&last, &m) >= 0 {
+		outOfOrder := len(s.moments) > 0 && compareMoments(&last, &m) >= 0
+		if m == (moment{}) || outOfOrder {
 			r.Fail("moments out of order")
 		}
 		if r.err != nil {
@@ -433,7 +437,9 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 		id := r.Uint()
 		c, known := r.condition(rs, id, last)
 		rec := conditionRecord{cond: c, from: uint32(len(s.references))}
-		rec.holds, rec.truncated, rec.next = r.Bool(), r.Bool(), r.Int()
+		rec.holds = r.Bool()
+		rec.truncated = r.Bool()
+		rec.next = r.Int()
 		s.readReferences(r, &rec)
 		bits := make([]uint64, 0, r.List())
 		for range cap(bits) {
@@ -461,7 +467,8 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 			s.references = s.references[:rec.from]
 			continue
 		}
-		if !rs.conds[c].keeps(int(rec.n), len(bits), len(values)) || list != nil && !rs.conds[c].hasSlices && !r.lenient {
+		unexpectedSlices := list != nil && !rs.conds[c].hasSlices && !r.lenient
+		if !rs.conds[c].keeps(int(rec.n), len(bits), len(values)) || unexpectedSlices {
 			r.Fail("a condition of another kind")
 			return
 		}
@@ -498,7 +505,8 @@ func (s *State) readReferences(r *SnapshotReader, rec *conditionRecord) {
 	last := -1
 	for i := range n {
 		ref := reference(r.Count(math.MaxUint32))
-		if ref.moment() >= len(s.moments) || ref.moment() < last || ref.since() && i > 0 {
+		misplacedSince := ref.since() && i > 0
+		if ref.moment() >= len(s.moments) || ref.moment() < last || misplacedSince {
 			r.Fail("occurrences out of order or range")
 		}
 		if r.err != nil {
@@ -609,7 +617,9 @@ func (s *State) readLifecycles(r *SnapshotReader, rs *RuleSet) {
 		entries := r.List() - 4
 		d, known := readDecision(r, rs, last)
 		rec := lifecycleRecord{decision: d}
-		rec.exited, rec.flippedAt, rec.exitAt = r.Bool(), r.Int(), r.Int()
+		rec.exited = r.Bool()
+		rec.flippedAt = r.Int()
+		rec.exitAt = r.Int()
 		for range entries {
 			rec.entries = append(rec.entries, r.Int())
 		}

@@ -48,7 +48,8 @@ func (e *Evaluator) Deduplicate(ev *Event, seq uint64, partition int) (repeated 
 		return false
 	}
 	id := textID(ev.DedupID)
-	if _, repeated = e.state.dedup.find(id); !repeated {
+	_, repeated = e.state.dedup.find(id)
+	if !repeated {
 		p := position{at: min(ev.Timestamp, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
 		e.state.dedup = newDedupList(append(slices.Clip(e.state.dedup.all()), dedupEntry{id, newOccurrence(&p, 0).moment}))
 	}

@@ -188,7 +188,8 @@ func (e *Evaluator) put(i, at int, o occurrence, values ...any) {
 	rec := &st.records[i]
 	cond := &e.set.conds[rec.cond]
 	r := e.reference(&o)
-	if e.undo.edited = true; e.logging() {
+	e.undo.edited = true
+	if e.logging() {
 		e.logEdit(i, at, 1, 0)
 	}
 	if cond.width > 0 {
@@ -220,7 +221,8 @@ func (e *Evaluator) drop(i, from, to int) {
 	st := e.state
 	rec := &st.records[i]
 	cond := &e.set.conds[rec.cond]
-	if e.undo.edited = true; e.logging() {
+	e.undo.edited = true
+	if e.logging() {
 		e.logEdit(i, from, 0, to-from)
 	}
 	e.unsummarize(i, from, to)

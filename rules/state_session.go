@@ -222,7 +222,7 @@ func (e *Evaluator) recordActivity(at int64) (i int, began bool) {
 func (e *Evaluator) trimSessions() (gone int) {
 	s := e.state
 	from, n := s.retentionHorizon(e.idle, e.now), len(s.sessions)
-	for n-gone > sessionsMax || n-gone > sessionsKept && s.sessions[gone].last < from {
+	for n-gone > sessionsMax || (n-gone > sessionsKept && s.sessions[gone].last < from) {
 		gone++
 	}
 	if gone > 0 && (e.set.sessionSpan > 0 || s.archive != nil) {
@@ -232,7 +232,9 @@ func (e *Evaluator) trimSessions() (gone int) {
 	s.sessionsBefore += uint32(gone)
 	for i := range s.sessions {
 		if s.sessions[i].last < from {
-			s.sessions[i].id, s.sessions[i].idOf, s.sessions[i].entry = "", moment{}, entry{}
+			s.sessions[i].id = ""
+			s.sessions[i].idOf = moment{}
+			s.sessions[i].entry = entry{}
 		}
 	}
 	return gone
@@ -388,7 +390,8 @@ func (s *State) splitSession(v session, at int64) (before, behind session) {
 	}
 	before.discount(&behind)
 	if v.idOf.at > at {
-		before.id, before.idOf, behind.id, behind.idOf = "", moment{}, v.id, v.idOf
+		before.id, before.idOf = "", moment{}
+		behind.id, behind.idOf = v.id, v.idOf
 	}
 	if v.entryOf.at > at {
 		before.entry, behind.entry = entry{}, v.entry
@@ -398,8 +401,9 @@ func (s *State) splitSession(v session, at int64) (before, behind session) {
 
 // joinSessions merges the sessions of another key.
 func (e *Evaluator) joinSessions(history *State) {
-	s, idle, now := e.state, e.idle, e.now
-	old := history.archive != nil || len(history.sessions) > 0 && history.sessions[0].begin < later(s.mergeHorizon(idle, now), idle)
+	s := e.state
+	idle, now := e.idle, e.now
+	old := history.archive != nil || (len(history.sessions) > 0 && history.sessions[0].begin < later(s.mergeHorizon(idle, now), idle))
 	if old && e.set.sessionSpan > 0 {
 		e.archiveSessions(history.archived())
 		s.summaries = nil // a sequenceIndex follows only State.sessions

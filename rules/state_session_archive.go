@@ -32,7 +32,8 @@ func (s *State) archived() archive {
 }
 
 func (s *State) setArchive(a archive) {
-	if s.archive = nil; len(a) > 0 {
+	s.archive = nil
+	if len(a) > 0 {
 		s.archive = &a
 	}
 }
@@ -163,7 +164,8 @@ func (e *Evaluator) restoreSessions(found archive) {
 	if st.sessionsBefore == 0 || len(st.sessions) == 0 {
 		return
 	}
-	if found = found[:found.upTo(st.sessions[0].begin-1)]; len(found) > 0 {
+	found = found[:found.upTo(st.sessions[0].begin-1)]
+	if len(found) > 0 {
 		e.archiveSessions(found)
 		st.summaries = nil // a sequenceIndex follows only State.sessions
 	}
@@ -209,7 +211,8 @@ func readArchive(r *SnapshotReader) (a archive) {
 		if len(a) > 0 && begin <= last {
 			r.Fail("archived sessions out of order")
 		}
-		if last = begin + r.Count(membership.TimeMax); r.err != nil {
+		last = begin + r.Count(membership.TimeMax)
+		if r.err != nil {
 			return nil
 		}
 		a = append(a, archivedSession{begin, last})

@@ -207,7 +207,9 @@ func (l *sliceList) cut(at int64) (earlier, rest *sliceList) {
 	newest := min(l.newest, at)
 	if n > 0 {
 		if end := min(l.newest, l.slices[n-1].start+sliceMillis-1); end > at {
-			newest, lostEarlier, lostRest = end, end, max(lostRest, end)
+			newest = end
+			lostEarlier = end
+			lostRest = max(lostRest, end)
 		}
 	}
 	return newSliceList(l.slices[:n], l.oldest, newest, lostEarlier), newSliceList(l.slices[n:], l.oldest, l.newest, lostRest)
@@ -251,10 +253,12 @@ func (s *State) setSlices(c condIndex, l *sliceList) {
 	}
 	all := make(map[condIndex]*sliceList, len(s.slices)+1)
 	maps.Copy(all, s.slices)
-	if all[c] = l; l == nil {
+	all[c] = l
+	if l == nil {
 		delete(all, c)
 	}
-	if s.slices = all; len(all) == 0 {
+	s.slices = all
+	if len(all) == 0 {
 		s.slices = nil
 	}
 }
@@ -315,7 +319,9 @@ func readSliceList(r *SnapshotReader) *sliceList {
 		r.Fail("%d fields of slices", fields)
 		return nil
 	}
-	oldest, newest, lost := r.Int(), r.instant(), r.instant()
+	oldest := r.Int()
+	newest := r.instant()
+	lost := r.instant()
 	all := make([]timeSlice, fields/3-1)
 	const stepMax = 2 * membership.TimeMax / sliceMillis
 	previous := int64(0)

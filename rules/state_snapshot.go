@@ -211,7 +211,8 @@ func read[T any](r *SnapshotReader, decode func(*msgpack.Decoder) (T, error)) T 
 	}
 	r.dec.in.Reset(r.rest())
 	x, err := decode(&r.dec.Decoder)
-	if r.at = len(r.src) - r.dec.in.Len(); err != nil {
+	r.at = len(r.src) - r.dec.in.Len()
+	if err != nil {
 		r.Fail("%v", err)
 		return zero
 	}

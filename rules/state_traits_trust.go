@@ -28,7 +28,10 @@ func (ts Traits) ownedAbove(path string, authority int) bool {
 // is missing or a server overrides it there.
 func (ts Traits) valueFor(name, path string) any {
 	i, ok := ts.search(name)
-	if !ok || ts[i].authority() < serverAuthority && ts.ownedAbove(path, ts[i].authority()) {
+	if !ok {
+		return nil
+	}
+	if ts[i].authority() < serverAuthority && ts.ownedAbove(path, ts[i].authority()) {
 		return nil
 	}
 	if ts[i].yieldsToPage() {
@@ -93,7 +96,8 @@ func (t *trait) updated(next trait) trait {
 	if !next.untrusted && (trusted == nil || trusted.overriddenBy(&next)) {
 		trusted = &next
 	}
-	if winner.hidden = nil; trusted != nil {
+	winner.hidden = nil
+	if trusted != nil {
 		hidden := *trusted
 		winner.hidden = &hidden
 	}

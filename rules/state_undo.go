@@ -29,7 +29,9 @@ type edit struct {
 func (e *Evaluator) save() {
 	st, u := e.state, &e.undo
 	e.saved.copyRecords(st)
-	if u.state, u.edited = nil, false; e.copiesOccurrences() {
+	u.state = nil
+	u.edited = false
+	if e.copiesOccurrences() {
 		e.saved.copyOccurrences(st)
 		return
 	}
@@ -77,7 +79,8 @@ func (e *Evaluator) logEdit(i, at, put, gone int) {
 // saveOccurrences completes the saved state and ends the logging.
 func (e *Evaluator) saveOccurrences() {
 	u, s := &e.undo, &e.saved
-	if u.edited = true; u.state == nil {
+	u.edited = true
+	if u.state == nil {
 		return
 	}
 	s.copyOccurrences(u.state)

@@ -132,7 +132,7 @@ func (c comparison) changes(v *value, now int64) int64 {
 // uncomparable reports whether a value is present but cannot be compared: an operator needs a number, date or
 // version, and no member of the value is one.
 func (c comparison) uncomparable(v *value) bool {
-	if v.kind == missingValue || v.kind == listValue && len(v.list()) == 0 {
+	if v.kind == missingValue || (v.kind == listValue && len(v.list()) == 0) {
 		return false
 	}
 	return slices.ContainsFunc(c, func(p predicate) bool {
@@ -156,7 +156,7 @@ func (c comparison) dated() bool {
 func (p *predicate) readable(v *value) (ok bool) {
 	switch p.op {
 	case audience.OpGt, audience.OpGte, audience.OpLt, audience.OpLte, audience.OpBetween:
-		if p.operand.kind == numberValue || p.op == audience.OpBetween && p.list[0].kind == numberValue {
+		if p.operand.kind == numberValue || (p.op == audience.OpBetween && p.list[0].kind == numberValue) {
 			_, ok = v.asNumber()
 			return ok
 		}
@@ -338,7 +338,8 @@ type listIndex []map[string][]value
 func (r *referring) indexLists(earlier func(i int) value) (index listIndex) {
 	for i := range r.refs {
 		ref, list := &r.refs[i], earlier(i)
-		if list.kind != listValue || ref.op != audience.OpEq && ref.op != audience.OpNeq && ref.op != audience.OpIncludes {
+		testsEquality := ref.op == audience.OpEq || ref.op == audience.OpNeq || ref.op == audience.OpIncludes
+		if list.kind != listValue || !testsEquality {
 			continue
 		}
 		if index == nil {

@@ -140,7 +140,10 @@ func shortList(x any) (list []any, ok bool) {
 func sameValue(a, b any) bool {
 	these, short := shortList(a)
 	those, both := shortList(b)
-	return identical(a, b) || short && both && slices.EqualFunc(these, those, identical)
+	if identical(a, b) {
+		return true
+	}
+	return short && both && slices.EqualFunc(these, those, identical)
 }
 
 // encodedValue is the JSON of a public attribute. A short list is encoded member by member, so
@@ -172,7 +175,8 @@ func (e *Evaluator) appendPublicValue(dst []byte, a *attribute, x any) (out []by
 		all[a] = &encodedValue{}
 	}
 	v := all[a]
-	if v.update(x, &e.valueScratch.encoded); v.size > membership.DataMax {
+	v.update(x, &e.valueScratch.encoded)
+	if v.size > membership.DataMax {
 		return dst, v.size
 	}
 	if !v.list {
@@ -190,7 +194,9 @@ func (e *Evaluator) appendPublicValue(dst []byte, a *attribute, x any) (out []by
 
 func (v *encodedValue) update(x any, scratch *[]byte) {
 	members, list := shortList(x)
-	if v.list, v.size = list, len("[]")+max(len(members)-1, 0); !list {
+	v.list = list
+	v.size = len("[]") + max(len(members)-1, 0)
+	if !list {
 		members, v.size = []any{x}, 0
 	}
 	old, at := v.parts, 0
@@ -201,7 +207,8 @@ func (v *encodedValue) update(x any, scratch *[]byte) {
 			part, at = old[found], found+1
 		} else {
 			*scratch = membership.AppendValue((*scratch)[:0], member)
-			if part.size = len(*scratch); part.size <= membership.DataMax {
+			part.size = len(*scratch)
+			if part.size <= membership.DataMax {
 				part.json = slices.Clone(*scratch)
 			}
 		}

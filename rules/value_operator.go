@@ -93,15 +93,18 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		return p, requireKind(o, &p.operand, boolValue)
 	case audience.OpBefore, audience.OpAfter:
 		t, ok := p.operand.date()
-		if p.instant = t; !ok {
+		p.instant = t
+		if !ok {
 			return p, fmt.Errorf("%s needs a date", o.Op)
 		}
 	case audience.OpWithinLast, audience.OpMoreThanAgo, audience.OpWithinNext:
-		if p.yearly = o.Yearly; o.Yearly || o.Zone != (audience.TimeZone{}) {
+		p.yearly = o.Yearly
+		if o.Yearly || o.Zone != (audience.TimeZone{}) {
 			p.zone = newZoneRule(o.Zone)
 		}
 		span, ok := o.Operand.(audience.Millis)
-		if p.span = int64(span); !ok || span <= 0 {
+		p.span = int64(span)
+		if !ok || span <= 0 {
 			return p, fmt.Errorf("%s needs a duration", o.Op)
 		}
 	default:
@@ -229,11 +232,14 @@ func (v *value) booleanWord() (truth, ok bool) {
 // reads reports whether a scalar's text is s.
 func (v *value) reads(s string, mode caseMode) bool {
 	if v.kind == textValue {
-		return v.text == s || mode == caseFolded && strings.EqualFold(v.text, s)
+		return v.text == s || (mode == caseFolded && strings.EqualFold(v.text, s))
 	}
 	var buf [32]byte
 	text := v.appendText(buf[:0])
-	return string(text) == s || mode == caseFolded && v.kind == boolValue && strings.EqualFold(string(text), s)
+	if string(text) == s {
+		return true
+	}
+	return mode == caseFolded && v.kind == boolValue && strings.EqualFold(string(text), s)
 }
 
 // ordered compares a scalar with an operand: as numbers if the operand is one,
@@ -331,7 +337,10 @@ func (p *predicate) dated(v *value, now int64) bool {
 
 // timed reports whether time alone can change the operator's result.
 func (p *predicate) timed() bool {
-	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext || p.rows != nil && p.rows.timed
+	if p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext {
+		return true
+	}
+	return p.rows != nil && p.rows.timed
 }
 
 // changes returns the first instant after now at which time alone changes a timed operator's result for a
@@ -361,7 +370,7 @@ func (p *predicate) changes(v *value, now int64) int64 {
 // ci, ordering operators compare folded strings. Lower-case ASCII is returned without an allocation.
 func fold(s string) string {
 	for i := 0; i < len(s); i++ {
-		if c := s[i]; c >= utf8.RuneSelf || 'A' <= c && c <= 'Z' {
+		if c := s[i]; c >= utf8.RuneSelf || ('A' <= c && c <= 'Z') {
 			return s[:i] + strings.Map(foldRune, s[i:])
 		}
 	}

@@ -71,7 +71,8 @@ func (x *extractor) rows(n *pathNode) bool {
 	}
 	x.found = outer[:first]
 	for i, v := range outer[first:] {
-		if v.more = lists[i]; len(lists[i]) > 0 {
+		v.more = lists[i]
+		if len(lists[i]) > 0 {
 			x.found = append(x.found, v)
 		}
 	}

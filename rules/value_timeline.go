@@ -88,7 +88,10 @@ const anniversaryHorizon = 366 * dayMillis
 
 // needsTimeline reports whether a value has too many deadlines to take them one by one.
 func (c comparison) needsTimeline(v *value) bool {
-	return (c.rowTest() != nil || v.kind == listValue && len(v.list()) > fewOccurrences) && c.timed()
+	if c.rowTest() != nil {
+		return c.timed()
+	}
+	return v.kind == listValue && len(v.list()) > fewOccurrences && c.timed()
 }
 
 func newTimeline(c comparison, now int64) *timeline {
@@ -189,7 +192,10 @@ func (e *Evaluator) timedTruth(c condIndex, compare comparison, event position, 
 		return compare.holds(&v, e.now), compare.changes(&v, e.now)
 	}
 	t := newTimeline(compare, e.now)
-	t.flips, t.input, t.traits, t.event = t.compare(compare, &v), v, st.Traits, event
+	t.flips = t.compare(compare, &v)
+	t.input = v
+	t.traits = st.Traits
+	t.event = event
 	if t.dates > e.unindexedMax {
 		st.cache(c, t)
 	}
@@ -254,7 +260,8 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event position, r
 	for i := range t.rows {
 		t.flips = t.matches[i]
 		holds, next := t.resultAt(e.now)
-		if y.next = min(y.next, next); holds {
+		y.next = min(y.next, next)
+		if holds {
 			rows = append(rows, t.rows[i])
 		}
 	}

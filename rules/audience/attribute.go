@@ -40,7 +40,10 @@ func (d *Definition) Attribute() string { return AttributeName(d.Audience) }
 // Public reports whether browsers may see the attribute, or the audience's memberships. They never see an
 // entity's.
 func (d *Definition) Public() bool {
-	return d.Scope == "" && (d.Exposed || d.IsAudience() && !d.Hidden)
+	if d.Scope != "" {
+		return false
+	}
+	return d.Exposed || (d.IsAudience() && !d.Hidden)
 }
 
 // Roots returns When, followed by the carried values and a condition over the goal's events.
@@ -162,7 +165,8 @@ func (c *checkedSet) attributes() {
 		if name == "" {
 			continue
 		}
-		if names = append(names, name); len(names) == AttributesMax+1 {
+		names = append(names, name)
+		if len(names) == AttributesMax+1 {
 			c.report(d.Place, fmt.Sprintf("more than %d attributes", AttributesMax), "delete some, or define values that only transitions need under carry")
 		}
 		if c.byKey[membership.AudienceKey(name)] != nil {

@@ -36,7 +36,9 @@ func (c *Count) valueRules() (compared, keeps bool) {
 }
 
 func (c *Aggregate) valueRules() (compared, keeps bool) {
-	return comparesValue(c.Operators) && c.Per == nil, c.Kind == Last && len(c.Operators) == 0 || c.Per != nil
+	grouped := c.Per != nil
+	plainLast := c.Kind == Last && len(c.Operators) == 0
+	return comparesValue(c.Operators) && !grouped, plainLast || grouped
 }
 
 func (c *Comparison) valueRules() (compared, keeps bool) { return comparesValue(c.Operators), false }

@@ -123,8 +123,13 @@ func (p *parser) yearly(c *Comparison, m parserMapping, scope operandScope) {
 	}
 	modified := false
 	for i := range c.Operators {
-		if o := &c.Operators[i]; o.Op == OpWithinLast || o.Op == OpWithinNext || o.Op == OpMoreThanAgo && !yearly {
-			o.Yearly, o.Zone, modified = yearly, zone, true
+		o := &c.Operators[i]
+		isWithin := o.Op == OpWithinLast || o.Op == OpWithinNext
+		takesZoneOnly := o.Op == OpMoreThanAgo
+		if isWithin || (takesZoneOnly && !yearly) {
+			o.Yearly = yearly
+			o.Zone = zone
+			modified = true
 		}
 	}
 	switch {

@@ -92,7 +92,8 @@ func tidy(n *yaml.Node, top bool) {
 		}
 	}
 	short := len(n.Content) <= shortMax && !slices.ContainsFunc(n.Content, func(c *yaml.Node) bool { return c.Kind != yaml.ScalarNode })
-	if short && !top && (n.Kind == yaml.SequenceNode || n.Kind == yaml.MappingNode && len(n.Content) == 2) {
+	singlePair := n.Kind == yaml.MappingNode && len(n.Content) == 2
+	if short && !top && (n.Kind == yaml.SequenceNode || singlePair) {
 		n.Style = yaml.FlowStyle
 	}
 }

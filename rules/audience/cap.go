@@ -99,7 +99,8 @@ func (p *parser) maxEntries(n *parserNode, countMax int, extraKeys ...string) *M
 		e.Per = EntryPeriod(p.choice(per, "value of per", entryPeriods()...))
 	}
 	if tz := m.get("tz"); tz != nil {
-		if e.Zone = p.timeZone(tz); e.Per != PerDay {
+		e.Zone = p.timeZone(tz)
+		if e.Per != PerDay {
 			p.report(tz.Place, "tz of max_entries needs per: day", "remove it")
 		}
 	}
@@ -142,7 +143,8 @@ func (c *checkedSet) caps() {
 		if d.Cap == nil {
 			continue
 		}
-		if n++; n > CapsMax {
+		n++
+		if n > CapsMax {
 			c.report(d.Place, fmt.Sprintf("more than %d caps", CapsMax), "delete some, or use max_entries in single audiences")
 			return
 		}

@@ -47,7 +47,8 @@ func CheckSet(defs []*Definition) error {
 	c.models()
 	c.measurements()
 	c.caps()
-	if c.cycles(); len(c.diags) == 0 {
+	c.cycles()
+	if len(c.diags) == 0 {
 		c.priorities()
 	}
 	if len(c.diags) == 0 {
@@ -104,7 +105,8 @@ func (c *checkedSet) references() {
 // reportUnknown reports an audience that does not exist. The remedy is given unless a key is similar.
 func (c *checkedSet) reportUnknown(at Place, key membership.AudienceKey, remedy string) {
 	diag := Diagnostic{Place: at, Message: fmt.Sprintf("there is no audience %q", key)}
-	if c.unknown++; c.unknown <= nearestMax {
+	c.unknown++
+	if c.unknown <= nearestMax {
 		diag.Nearest = NearestWord(string(key), c.keys())
 	}
 	if diag.Nearest == "" {
@@ -164,12 +166,14 @@ const cycleNamesMax = 10
 func (c *checkedSet) reportCycle(cycle []membership.AudienceKey, m *Membership) {
 	var names []string
 	for _, key := range cycle {
-		if names = append(names, string(key)); len(names) == cycleNamesMax {
+		names = append(names, string(key))
+		if len(names) == cycleNamesMax {
 			names = append(names, "...")
 			break
 		}
 	}
-	if names = append(names, string(m.Audience)); c.predecessors != nil {
+	names = append(names, string(m.Audience))
+	if c.predecessors != nil {
 		c.reportPriorityCycle(cycle, names)
 		return
 	}

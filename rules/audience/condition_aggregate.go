@@ -78,7 +78,9 @@ func (k AggregateKind) operand() operandType {
 func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 	c := &Aggregate{Place: m.Place, Kind: AggregateKind(word.name)}
 	p.aggregated(c, word.value)
-	c.Within, c.Since, c.Per = p.windowOf(m), p.since(m), p.per(m, word.name)
+	c.Within = p.windowOf(m)
+	c.Since = p.since(m)
+	c.Per = p.per(m, word.name)
 	if of := m.get("of"); of != nil {
 		c.Match = p.matchValue(of, "of", m.get("where"), nil)
 	} else {
@@ -86,7 +88,9 @@ func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 	}
 	var compared Comparison
 	p.operatorsOf(&compared, m, operandScope{what: word.name, value: c.Kind.operand()}, word.name, "of", "where", "within", "since", "per", "groups")
-	c.Operators, c.IgnoreCase, c.ExactCase = compared.Operators, compared.IgnoreCase, compared.ExactCase
+	c.Operators = compared.Operators
+	c.IgnoreCase = compared.IgnoreCase
+	c.ExactCase = compared.ExactCase
 	return c
 }
 

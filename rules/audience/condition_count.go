@@ -108,7 +108,9 @@ func (l *linter) nestedCountsConflict(part, whole *literal) bool {
 		return false
 	}
 	ofPart, ofWhole := Comparison{Operators: a.Count}, Comparison{Operators: b.Count}
-	samples, inPart, inWhole := samplesOf(countDomain, &ofPart, &ofWhole), l.test(&ofPart), l.test(&ofWhole)
+	samples := samplesOf(countDomain, &ofPart, &ofWhole)
+	inPart := l.test(&ofPart)
+	inWhole := l.test(&ofWhole)
 	for _, few := range samples {
 		for _, many := range samples {
 			if few.(float64) <= many.(float64) && part.wanted(inPart.of(few)) && whole.wanted(inWhole.of(many)) {

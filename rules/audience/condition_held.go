@@ -54,6 +54,9 @@ func (c *Held) lint(l *linter) analysis {
 		}
 		report(c.Place, outlasts("for", c.For, span), outlastsRemedy)
 	}
-	t.ever.fails, t.noHistory.fails, t.noSession.fails = true, true, true // it is false until the duration has passed
+	// It is false until the duration has passed.
+	t.ever.fails = true
+	t.noHistory.fails = true
+	t.noSession.fails = true
 	return t
 }

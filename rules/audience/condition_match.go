@@ -277,7 +277,8 @@ func (l *linter) match(m *Match) (possible bool) {
 		l.operators(w.Operators)
 		l.versionPath(w)
 		if t := l.outcomesOf(variable{compare: w}); !t.holds {
-			if possible = false; len(l.found) == before {
+			possible = false
+			if len(l.found) == before {
 				l.report(w.Place, fmt.Sprintf("no value of %s satisfies all of these operators", w.Path), "remove one of the operators")
 			}
 		}
@@ -321,8 +322,12 @@ func (l *linter) counted(of, since *Match) (possible bool) {
 func (m *Match) covers(of *Match) bool {
 	all := *m
 	all.Names = slices.Concat(m.Names, of.Names)
-	byName := len(m.Names) == 0 || len(of.Names) > 0 && CanonicalMatch(&all) == CanonicalMatch(m)
-	return m.Call == of.Call && len(m.Where) == 0 && m.CEL == "" && byName || CanonicalMatch(m) == CanonicalMatch(of)
+	coversNames := len(m.Names) == 0 || (len(of.Names) > 0 && CanonicalMatch(&all) == CanonicalMatch(m))
+	unfiltered := len(m.Where) == 0 && m.CEL == ""
+	if m.Call == of.Call && unfiltered && coversNames {
+		return true
+	}
+	return CanonicalMatch(m) == CanonicalMatch(of)
 }
 
 // path warns about a path that names the object it already starts at.

@@ -97,7 +97,9 @@ func (c *Membership) lint(l *linter) analysis {
 		t = analysis{ever: always(false), noHistory: always(false), noSession: always(false)}
 	default:
 		of := l.analyzeReferenced(d)
-		t.ever.holds, t.noHistory.holds, t.noSession.holds = of.ever.holds, of.noHistory.holds, of.noSession.holds
+		t.ever.holds = of.ever.holds
+		t.noHistory.holds = of.noHistory.holds
+		t.noSession.holds = of.noSession.holds
 		if !of.ever.holds {
 			l.report(c.Place, fmt.Sprintf("audience %q never has members", c.Audience), "fix that audience, or remove the reference")
 		}

@@ -151,7 +151,8 @@ func (l *linter) grouped(per *Per, v variable, within Window, possible bool) ana
 		l.report(per.Place, "never true: no group satisfies "+operatorsText(v.compare.Operators), "a group exists only while it has an event")
 	}
 	t.ever.holds = t.ever.holds && possible
-	if t.noSession = t.ever; within.Session {
+	t.noSession = t.ever
+	if within.Session {
 		t.noSession = t.noHistory
 	}
 	return t

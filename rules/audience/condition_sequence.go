@@ -60,7 +60,9 @@ func readSequence(p *parser, word parserField, m parserMapping) Condition {
 		}
 	}
 	p.checkAbsence(c)
-	if oneEvent := len(c.Steps) == 1 || len(c.Steps) == 2 && c.Steps[1].Absent; oneEvent && c.Lasts > 0 { // no session bounds it
+	stepThenAbsence := len(c.Steps) == 2 && c.Steps[1].Absent
+	oneEvent := len(c.Steps) == 1 || stepThenAbsence
+	if oneEvent && c.Lasts > 0 { // no session bounds it
 		p.defaultWindows = slices.DeleteFunc(p.defaultWindows, func(at Place) bool { return at == m.Place })
 	}
 	return c

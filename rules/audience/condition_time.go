@@ -58,7 +58,9 @@ func (p *parser) timeOfDay(n *parserNode, key string, zoneName func(*parserNode)
 	}
 	if zone := inner.get("tz"); zone != nil && zone.kind == parserMap {
 		z := p.timeZone(zone)
-		c.ZoneTrait, c.Zone, c.ZoneAt = z.Trait, z.Name, zone.Place
+		c.ZoneTrait = z.Trait
+		c.Zone = z.Name
+		c.ZoneAt = zone.Place
 	} else if zone != nil {
 		c.Zone, c.ZoneAt = zoneName(zone), zone.Place
 	}

@@ -116,7 +116,7 @@ func (w Window) inside(other Window) bool {
 	case w.Lifetime, other.Session && !w.Session:
 		return false
 	default:
-		return other.Last == 0 || w.Last > 0 && w.Last <= other.Last
+		return other.Last == 0 || (w.Last > 0 && w.Last <= other.Last)
 	}
 }
 

@@ -52,7 +52,9 @@ func ParseDuration(s string) (Millis, error) {
 		if n > int64(DurationMax/unit) {
 			return 0, errDurationLong
 		}
-		total, previous, rest = total+Millis(n)*unit, unit, rest[digits+length:]
+		total += Millis(n) * unit
+		previous = unit
+		rest = rest[digits+length:]
 	}
 	if total > DurationMax {
 		return 0, errDurationLong

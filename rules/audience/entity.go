@@ -167,7 +167,8 @@ func (c *checkedSet) entities() {
 		if d.Entity == nil {
 			continue
 		}
-		if scopes = append(scopes, d.Entity.Name); len(scopes)-1 == EntitiesMax+1 {
+		scopes = append(scopes, d.Entity.Name)
+		if len(scopes)-1 == EntitiesMax+1 {
 			c.report(d.Place, fmt.Sprintf("more than %d entities", EntitiesMax), "delete one that is no longer used")
 		}
 	}

@@ -89,7 +89,8 @@ func (l *linter) findConflict(literals []literal) (a, b literal, how compatibili
 	for i := range literals {
 		for k := range i {
 			if found := l.compatibility(&literals[i], &literals[k]); found > how {
-				a, b, how = literals[i], literals[k], found
+				a, b = literals[i], literals[k]
+				how = found
 			}
 			if how == contradictory {
 				return a, b, how

@@ -112,7 +112,10 @@ func (l *linter) groupCalls(d *Definition) {
 // uncopiedEvents warns about events that a definition counts, but its entity does not receive.
 func (l *linter) uncopiedEvents(d *Definition) {
 	declared := l.byKey[EntityKey(d.Scope)]
-	if declared == nil || len(declared.Entity.Events) == 0 && !declared.Entity.Groups { // servers send it all under its key
+	if declared == nil {
+		return
+	}
+	if len(declared.Entity.Events) == 0 && !declared.Entity.Groups { // servers send it all under its key
 		return
 	}
 	e := declared.Entity
@@ -137,7 +140,7 @@ func (l *linter) uncopiedEvents(d *Definition) {
 // NameCovers reports whether a name or pattern matches every event name that another does.
 func NameCovers(pattern, other string) bool {
 	prefix, wild := NamePrefix(pattern)
-	return pattern == other || wild && strings.HasPrefix(other, prefix)
+	return pattern == other || (wild && strings.HasPrefix(other, prefix))
 }
 
 // IsSenderContext reports whether a path within context describes the sender, so that copies lack it.

@@ -131,7 +131,8 @@ func (l *linter) resolved(v *Value) *Value {
 		if !ok {
 			break
 		}
-		if v = l.attribute(ref.Path); v == nil {
+		v = l.attribute(ref.Path)
+		if v == nil {
 			break
 		}
 	}

@@ -76,7 +76,8 @@ type operatorTest struct {
 func (l *linter) test(c *Comparison) valueTest {
 	out := make(valueTest, len(c.Operators))
 	for i := range c.Operators {
-		if out[i].ref = c.Operators[i].Ref != ""; !out[i].ref {
+		out[i].ref = c.Operators[i].Ref != ""
+		if !out[i].ref {
 			out[i].fits = l.meaning.Test(&Comparison{Operators: c.Operators[i : i+1], IgnoreCase: c.IgnoreCase})
 			out[i].beyondSamples = beyondSamples(c.Operators[i].Op) || c.Operators[i].Version
 		}

@@ -55,7 +55,9 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 			return l.lifespan(other.When, depth+1) + other.Linger
 		}
 	case *Sequence:
-		if absence := c.Steps[len(c.Steps)-1].For; c.Lasts > 0 || !c.Within.Lifetime && absence < l.idle {
+		absence := c.Steps[len(c.Steps)-1].For
+		endsWithSession := !c.Within.Lifetime && absence < l.idle
+		if c.Lasts > 0 || endsWithSession {
 			return cmp.Or(c.Lasts, l.idle-absence)
 		}
 	case *Formula:
@@ -94,7 +96,8 @@ func (l *linter) reach(v *Value) Millis {
 
 // window returns the window of a value. It is zero if there is none, or it is unknown.
 func (l *linter) window(v *Value) Window {
-	if v = l.resolved(v); v == nil {
+	v = l.resolved(v)
+	if v == nil {
 		return Window{}
 	}
 	return ownWindow(v)

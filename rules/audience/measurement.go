@@ -157,7 +157,8 @@ func (c *checkedSet) measurements() {
 		if !d.Measured() {
 			continue
 		}
-		if n++; n > MeasurementsMax {
+		n++
+		if n > MeasurementsMax {
 			c.report(d.Place, fmt.Sprintf("more than %d audiences have a holdout or a goal", MeasurementsMax), "remove both from finished campaigns")
 			return
 		}

@@ -33,7 +33,9 @@ func ParseNumber(text string) (number float64, ok bool) {
 	if point >= 0 {
 		whole, fraction = point-first, len(text)-point-1
 	}
-	if whole == 0 || whole > 1 && text[first] == '0' || point >= 0 && fraction == 0 {
+	leadingZero := whole > 1 && text[first] == '0'
+	trailingPoint := point >= 0 && fraction == 0
+	if whole == 0 || leadingZero || trailingPoint {
 		return 0, false
 	}
 	if whole+fraction > exactDigits {

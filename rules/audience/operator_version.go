@@ -125,7 +125,10 @@ func ParseSemVer(text string) (v SemVer, ok bool) {
 	}
 	text, build, built := strings.Cut(text, "+")
 	text, prerelease, early := strings.Cut(text, "-")
-	if built && !semVerIdentifiers(build) || early && !semVerIdentifiers(prerelease) {
+	if built && !semVerIdentifiers(build) {
+		return SemVer{}, false
+	}
+	if early && !semVerIdentifiers(prerelease) {
 		return SemVer{}, false
 	}
 	v.prerelease = prerelease
@@ -134,7 +137,9 @@ func ParseSemVer(text string) (v SemVer, ok bool) {
 		if !allDigits(number) {
 			break
 		}
-		if v.numbers[i], text = strings.TrimLeft(number, "0"), rest; !more {
+		v.numbers[i] = strings.TrimLeft(number, "0")
+		text = rest
+		if !more {
 			return v, true
 		}
 	}

@@ -170,7 +170,9 @@ func (p *parser) unknown(at Place, what, word string, known []string) {
 		odd, _ := utf8.DecodeRuneInString(word[i:])
 		d.Remedy = fmt.Sprintf("it contains the character %U, which looks like a space", odd)
 	}
-	if d.Remedy == "" && (d.Nearest == "" && len(known) > 0 || len(known) > 1 && len(known) <= knownShownMax) {
+	noneIsNear := d.Nearest == "" && len(known) > 0
+	fewChoices := len(known) > 1 && len(known) <= knownShownMax
+	if d.Remedy == "" && (noneIsNear || fewChoices) {
 		d.Remedy = "valid here: " + strings.Join(nearestFirst(word, known), ", ")
 	}
 	p.add(d)

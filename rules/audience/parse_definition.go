@@ -183,7 +183,8 @@ func parserKeyRemedy(key string) string {
 		}
 		return '-'
 	}, key)
-	if legal = strings.Trim(legal, "-"); legal == "" {
+	legal = strings.Trim(legal, "-")
+	if legal == "" {
 		return ""
 	}
 	return fmt.Sprintf("write %q", legal)

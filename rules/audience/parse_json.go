@@ -74,7 +74,9 @@ func (r *jsonReader) value(depth int) (*parserNode, error) {
 	}
 	switch token.Kind() {
 	case 't', 'f':
-		out.kind, out.truth, out.text = parserBool, token.Bool(), token.String()
+		out.kind = parserBool
+		out.truth = token.Bool()
+		out.text = token.String()
 	case '"':
 		out.kind, out.text = parserString, token.String()
 	case '0':

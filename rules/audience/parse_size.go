@@ -49,7 +49,8 @@ func (p *parser) withinSize() bool {
 	}
 	s := sizeScanner{src: p.src, kinds: p.resourceKinds}
 	for at := 0; at < len(s.src); {
-		switch at = s.next(at); {
+		at = s.next(at)
+		switch {
 		case s.words > wordsMax:
 			p.report(p.placeOf(s.start), fmt.Sprintf("the definition has more than %d bytes, which is the limit", DefinitionMax), "shorten its lists or its tests")
 			return false
@@ -68,7 +69,8 @@ func (s *sizeScanner) next(at int) int {
 	d, c := &s.document, s.src[at]
 	switch {
 	case c == '\n' || c == '\r':
-		if s.lineStart = at + 1; !d.bracketed() { // a block of text may have any quotes
+		s.lineStart = at + 1
+		if !d.bracketed() { // a block of text may have any quotes
 			d.quote, d.inPlain = 0, false
 		}
 		return at + 1
@@ -99,7 +101,8 @@ func (s *sizeScanner) token(at int) int {
 	case c == '[' || c == '{':
 		d.depth++
 	case c == ']' || c == '}':
-		if d.depth--; d.depth == 0 && d.bracketed() { // another JSON value may follow
+		d.depth--
+		if d.depth == 0 && d.bracketed() { // another JSON value may follow
 			*d = scannedDocument{}
 		}
 	case c == ',' && d.root == '[' && d.depth == 1:
@@ -140,7 +143,8 @@ func (s *sizeScanner) word(at int, ends string) int {
 	if s.words == 0 && slices.Contains(s.kinds, word) {
 		s.resources++
 	}
-	if d.weekdays = word == "weekday" || d.weekdays && slices.Contains(weekdays(), word); !d.weekdays {
+	d.weekdays = word == "weekday" || (d.weekdays && slices.Contains(weekdays(), word))
+	if !d.weekdays {
 		s.words++
 	}
 	d.empty = false
@@ -149,7 +153,9 @@ func (s *sizeScanner) word(at int, ends string) int {
 
 func (s *sizeScanner) begin(at int) {
 	s.documents++
-	s.start, s.words, s.document.empty = at, 0, false
+	s.start = at
+	s.words = 0
+	s.document.empty = false
 }
 
 func (d *scannedDocument) bracketed() bool { return d.root == '[' || d.root == '{' }

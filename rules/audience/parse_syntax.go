@@ -30,7 +30,9 @@ func (r *yamlReader) syntaxError(err error) {
 	case strings.Contains(message, "cannot start any token"):
 		message, remedy = fmt.Sprintf("text cannot begin with %q", found), "put it in quotes"
 	case strings.Contains(load.ContextMsg, "quoted scalar") && strings.Contains(message, "end of stream"):
-		at, message, remedy = begun, "unterminated quoted text", "close it with the same quote"
+		at = begun
+		message = "unterminated quoted text"
+		remedy = "close it with the same quote"
 	case strings.Contains(load.ContextMsg, "quoted scalar") && strings.Contains(message, "escape character"):
 		message, remedy = "unknown escape in quoted text", `write a backslash as \\, or use single quotes`
 	case strings.HasPrefix(message, "did not find expected ','"):
@@ -39,7 +41,9 @@ func (r *yamlReader) syntaxError(err error) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(message, "unknown anchor '"), "'")
 		message, remedy = fmt.Sprintf("no earlier anchor is named %q", ClipWord(name)), fmt.Sprintf("mark one with &%s, or put text that begins with * in quotes", ClipWord(name))
 	case strings.Contains(load.ContextMsg, "scanning an alias"), strings.Contains(load.ContextMsg, "scanning an anchor"):
-		at, message, remedy = begun, "the name of an alias or anchor is missing", "put text that begins with * or & in quotes"
+		at = begun
+		message = "the name of an alias or anchor is missing"
+		remedy = "put text that begins with * or & in quotes"
 	case load.ContextMsg != "":
 		message += " " + load.ContextMsg
 	}
@@ -102,6 +106,8 @@ func (r *jsonReader) diagnose(err error) *Diagnostic {
 func jsonRemedy(message, before, rest string) string {
 	before = strings.TrimRight(before, " \t\r\n")
 	word := rest[:len(rest)-len(strings.TrimLeftFunc(rest, unicode.IsLetter))]
+	closes := strings.HasPrefix(rest, "}") || strings.HasPrefix(rest, "]")
+	trailingComma := closes && strings.HasSuffix(before, ",")
 	switch {
 	case message == "unexpected EOF":
 		return "close the open value: text with \", a list with ], an object with }"
@@ -109,7 +115,7 @@ func jsonRemedy(message, before, rest string) string {
 		return "JSON quotes text with \", not with '"
 	case strings.HasPrefix(rest, "//"), strings.HasPrefix(rest, "/*"), strings.HasPrefix(rest, "#"):
 		return "JSON has no comments; YAML has, after #"
-	case strings.HasPrefix(rest, ",") || (strings.HasPrefix(rest, "}") || strings.HasPrefix(rest, "]")) && strings.HasSuffix(before, ","):
+	case strings.HasPrefix(rest, ","), trailingComma:
 		return "JSON allows no trailing or repeated comma: remove it"
 	case strings.Contains(message, "control character"):
 		return `write it as an escape, such as \t or \n`

@@ -237,7 +237,8 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 		return e
 	}
 	word := cmp.Or(entered, exited)
-	if e.Entered = entered != nil; !p.boolean(word, "the expectation") && word.kind == parserBool {
+	e.Entered = entered != nil
+	if !p.boolean(word, "the expectation") && word.kind == parserBool {
 		p.report(word.Place, "entered and exited must be true", "remove the line; any unexpected transition fails the test")
 	}
 	return e

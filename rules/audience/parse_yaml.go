@@ -34,8 +34,9 @@ func (p *parser) readYAML(yield func(*parserNode) bool) {
 // does not say where it is.
 func (p *parser) yamlReadable() bool {
 	for i, r := range p.src {
-		control := r < ' ' && r != '\t' && r != '\n' && r != '\r' || r >= 0x7f && r < 0xa0 && r != 0x85
-		if control || r == 0xfeff || r == 0xfffe || r == 0xffff {
+		asciiControl := r < ' ' && r != '\t' && r != '\n' && r != '\r'
+		highControl := r >= 0x7f && r < 0xa0 && r != 0x85
+		if asciiControl || highControl || r == 0xfeff || r == 0xfffe || r == 0xffff {
 			p.report(p.placeOf(i), fmt.Sprintf("character %U is not allowed in YAML", r), "remove it, or write it as an escape in double quotes")
 			return false
 		}
@@ -96,7 +97,8 @@ func (r *yamlReader) input() string {
 		rest = rest[len("---"):]
 	}
 	root := strings.TrimLeft(rest, "\r\n")
-	if len(root) < longDocument || root[0] != '{' && root[0] != '[' {
+	bracketed := strings.HasPrefix(root, "{") || strings.HasPrefix(root, "[")
+	if len(root) < longDocument || !bracketed {
 		return r.chunk
 	}
 	breaks := rest[:len(rest)-len(root)]

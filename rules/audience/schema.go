@@ -71,7 +71,9 @@ func schemaDefinitions() schema {
 	for _, kind := range []string{"channel", "sync", "destination"} { // the last takes precedence
 		defs["document"] = schema{"if": schema{"required": []string{kind}}, "then": schemaRef(kind), "else": defs["document"]}
 	}
-	defs["destination"], defs["sync"], defs["channel"] = schemaDestination(), schemaSync(), schemaChannel()
+	defs["destination"] = schemaDestination()
+	defs["sync"] = schemaSync()
+	defs["channel"] = schemaChannel()
 	schemaOperatorDefinitions(defs)
 	for _, k := range kinds() {
 		for _, w := range k.words {

@@ -43,7 +43,8 @@ func NewPlaceholders(ids ...string) (Placeholders, error) {
 		list[i] = strings.Map(lowerASCII, strings.TrimSpace(id))
 	}
 	slices.Sort(list)
-	if list = slices.Compact(list); len(list) > PlaceholdersMax {
+	list = slices.Compact(list)
+	if len(list) > PlaceholdersMax {
 		return Placeholders{}, fmt.Errorf("%d placeholder ids: the limit is %d", len(list), PlaceholdersMax)
 	}
 	if defaults := defaultPlaceholders(); slices.Equal(list, defaults[:]) {

@@ -52,8 +52,10 @@ func parseEarlyUnixDate(s string) (at time.Time, ok bool) {
 	)
 	whole, fraction, dotted := strings.Cut(s, ".")
 	digits := strings.TrimPrefix(whole, "-")
-	if len(digits) < 8 || len(digits) > 13 || digits[0] == '0' || strings.Trim(digits, "0123456789") != "" ||
-		dotted && (fraction == "" || strings.Trim(fraction, "0") != "") {
+	if len(digits) < 8 || len(digits) > 13 || digits[0] == '0' || strings.Trim(digits, "0123456789") != "" {
+		return time.Time{}, false
+	}
+	if dotted && (fraction == "" || strings.Trim(fraction, "0") != "") {
 		return time.Time{}, false
 	}
 	ms, err := strconv.ParseInt(whole, 10, 64)
@@ -63,7 +65,10 @@ func parseEarlyUnixDate(s string) (at time.Time, ok bool) {
 	distance := max(ms, -ms)
 	// Of days written without separators, only those that end in the year 2000 can be a half hour.
 	day := len(whole) == 8 && whole[4:] == "2000" && whole[:2] <= "31" && whole[2:4] <= "31"
-	if err != nil || ms < year1900 || ms >= year2001 || distance < months || distance < years && (ms%halfHour != 0 || day) {
+	if err != nil || ms < year1900 || ms >= year2001 || distance < months {
+		return time.Time{}, false
+	}
+	if distance < years && (ms%halfHour != 0 || day) {
 		return time.Time{}, false
 	}
 	return time.UnixMilli(ms).UTC(), true
@@ -77,8 +82,12 @@ func plainInstant(s string) (ms int64, ok bool) {
 		s[4] != '-' || s[7] != '-' || s[10] != 'T' || s[13] != ':' || s[16] != ':' {
 		return 0, false
 	}
-	year, month, day := twoDigits(s, 0)*100+twoDigits(s, 2), twoDigits(s, 5), twoDigits(s, 8)
-	hour, minute, second := twoDigits(s, 11), twoDigits(s, 14), twoDigits(s, 17)
+	year := twoDigits(s, 0)*100 + twoDigits(s, 2)
+	month := twoDigits(s, 5)
+	day := twoDigits(s, 8)
+	hour := twoDigits(s, 11)
+	minute := twoDigits(s, 14)
+	second := twoDigits(s, 17)
 	valid := year >= 1970 && year <= 9999 && month >= 1 && month <= 12 && day >= 1 && day <= monthDays(year, month) &&
 		hour >= 0 && hour < 24 && minute >= 0 && minute < 60 && second >= 0 && second < 60
 	if !valid {

@@ -57,7 +57,8 @@ func ParseTime(s string) (ms int64, err error) {
 	if !ok {
 		return 0, fmt.Errorf("not RFC 3339: %q", s)
 	}
-	if ms = t.UnixMilli(); ms < 0 || ms > TimeMax {
+	ms = t.UnixMilli()
+	if ms < 0 || ms > TimeMax {
 		return 0, fmt.Errorf("outside the years 1970 to 9999: %q", s)
 	}
 	return ms, nil
@@ -119,7 +120,8 @@ func Complete(data []byte) []byte {
 
 // cutBeforeID returns the JSON from the id's first digit on, if it begins as [Encoder.Append] writes it.
 func cutBeforeID(data []byte) (rest []byte, found bool) {
-	if rest, found = bytes.CutPrefix(data, []byte(`{"type":"entered","id":"`)); found {
+	rest, found = bytes.CutPrefix(data, []byte(`{"type":"entered","id":"`))
+	if found {
 		return rest, true
 	}
 	return bytes.CutPrefix(data, []byte(`{"type":"exited","id":"`))

@@ -85,7 +85,8 @@ func (p *Published) appendRest(dst []byte, e *Encoder) []byte {
 		}
 		dst = append(appendMember(dst, `"name":`, p.EventName), '}')
 	}
-	if dst = append(dst, `,"expiresAt":`...); p.ExpiresAt == Never {
+	dst = append(dst, `,"expiresAt":`...)
+	if p.ExpiresAt == Never {
 		dst = append(dst, `null`...)
 	} else {
 		dst = appendInstant(dst, p.ExpiresAt)
@@ -207,7 +208,8 @@ func PlainEnd(s string, i int) int {
 		w := uint64(s[i]) | uint64(s[i+1])<<8 | uint64(s[i+2])<<16 | uint64(s[i+3])<<24 |
 			uint64(s[i+4])<<32 | uint64(s[i+5])<<40 | uint64(s[i+6])<<48 | uint64(s[i+7])<<56
 		flags := ((w ^ quoteFlip) - belowQuote) | ((w ^ everyEscape) - everyByte) | w
-		if flags &= highBits; flags != 0 {
+		flags &= highBits
+		if flags != 0 {
 			return i + bits.TrailingZeros64(flags)/8
 		}
 	}

@@ -56,7 +56,8 @@ func (e *Encoder) appendWhole(dst []byte, v any) []byte {
 		return append(dst, json...)
 	}
 	from := len(dst)
-	if dst = appendPlain(dst, v); len(dst)-from >= cachedBytesMin {
+	dst = appendPlain(dst, v)
+	if len(dst)-from >= cachedBytesMin {
 		e.cached[e.oldest] = encodedValue{v, slices.Clone(dst[from:])}
 		e.oldest = (e.oldest + 1) % cachedMax
 	}

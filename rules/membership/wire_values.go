@@ -12,7 +12,7 @@ import (
 func AppendValue(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case float64:
-		if magnitude := math.Abs(v); magnitude == 0 || magnitude >= 1e-6 && magnitude < 1e21 {
+		if magnitude := math.Abs(v); magnitude == 0 || (magnitude >= 1e-6 && magnitude < 1e21) {
 			return strconv.AppendFloat(dst, v, 'f', -1, 64)
 		}
 	case []any:
@@ -75,7 +75,8 @@ func (a *Attributes) AppendUpdate(dst, values []byte) (out []byte, compared int)
 	compared = len(dst) - from
 	dst = appendQuoted(append(dst, `,"position":`...), a.Position)
 	dst = appendInstant(append(dst, `,"at":`...), a.At.UnixMilli())
-	if dst = append(dst, `,"expiresAt":`...); a.ExpiresAt == nil {
+	dst = append(dst, `,"expiresAt":`...)
+	if a.ExpiresAt == nil {
 		return append(dst, `null}`...), compared
 	}
 	return append(appendInstant(dst, a.ExpiresAt.UnixMilli()), '}'), compared

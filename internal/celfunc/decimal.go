@@ -94,7 +94,9 @@ func (p product) exact() *big.Int {
 
 // fraction returns the double nearest to (first + second) / divisor.
 func fraction(first, second, divisor product) float64 {
-	x, y, by := first[0]*first[1], second[0]*second[1], divisor[0]*divisor[1]
+	x := first[0] * first[1]
+	y := second[0] * second[1]
+	by := divisor[0] * divisor[1]
 	if max(math.Abs(x), math.Abs(y), math.Abs(by)) < exactMax {
 		return (x + y) / by // only the division rounds
 	}

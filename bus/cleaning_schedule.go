@@ -109,7 +109,8 @@ func (b *Bus) cleanShards(ctx context.Context, r Retention) error {
 			return err
 		}
 		var due bool
-		if c.upTo, due = record.lastBefore(b.Now().Add(-cycle)); due {
+		c.upTo, due = record.lastBefore(b.Now().Add(-cycle))
+		if due {
 			cleanings = append(cleanings, c)
 		}
 		if b.Now().Sub(record.newest()).Abs() >= max(r.OwnerPause, cycle/boundariesMax) {

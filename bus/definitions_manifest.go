@@ -325,8 +325,11 @@ func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool
 		stored = r.Error == nil
 		return nil
 	})
-	if stored || err == nil && !doubt {
-		return stored, nil
+	if stored {
+		return true, nil
+	}
+	if err == nil && !doubt { // refused at the first attempt
+		return false, nil
 	}
 	m, err2 := d.get(ctx, key)
 	if err2 == nil && m != nil {
@@ -392,7 +395,8 @@ func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*aud
 	var digests []string // of missing
 	now := make(map[string]*audience.Definition, len(entries))
 	for _, e := range entries {
-		if now[e.Digest] = before[e.Digest]; now[e.Digest] == nil {
+		now[e.Digest] = before[e.Digest]
+		if now[e.Digest] == nil {
 			missing = append(missing, e)
 			digests = append(digests, e.Digest)
 		}

@@ -69,7 +69,8 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 		if err == nil {
 			p, err = edit(p)
 		}
-		if set.placeholders = nil; !p.IsDefault() {
+		set.placeholders = nil
+		if !p.IsDefault() {
 			set.placeholders = p.IDs()
 		}
 		return err
@@ -100,7 +101,8 @@ func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed
 		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
 			same := sameIDs(have.IDs, next.IDs) && slices.Equal(have.Entities, next.Entities) && slices.Equal(have.Consents, next.Consents) &&
 				maps.EqualFunc(have.Withdrawn, next.Withdrawn, slices.Equal)
-			if have.Revision >= m.Revision || !changed && same {
+			needless := same && !changed
+			if have.Revision >= m.Revision || needless {
 				return nil, nil
 			}
 			return next, nil

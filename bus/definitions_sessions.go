@@ -41,8 +41,11 @@ func (c *Conn) readOpenSessions(ctx context.Context) (rules.OpenSessions, error)
 	covered, uncovered := int64(0), int64(math.MaxInt64)
 	for p := range all {
 		stored, err := c.Checkpoint(ctx, p)
-		if err != nil || stored != nil && stored.Evaluation != rules.EvaluationVersion {
+		if err != nil {
 			return rules.OpenSessions{}, err
+		}
+		if stored != nil && stored.Evaluation != rules.EvaluationVersion {
+			return rules.OpenSessions{}, nil
 		}
 		stored = cmp.Or(stored, &partition.Checkpoint{})
 		all[p], covered = stored.Sessions, max(covered, stored.Time)

@@ -198,8 +198,11 @@ func (st *stop) undone(base *Manifest) (n int) {
 // backfill to pass, or if the stop cannot be applied without the edits.
 func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *stop) (*plan, error) {
 	all, err := d.pendingAt(ctx, newest)
-	if err != nil || len(all) == 0 || len(all) == 1 && !st.edits {
+	if err != nil || len(all) == 0 {
 		return nil, err
+	}
+	if len(all) == 1 && !st.edits {
+		return nil, nil //nolint:nilnil // no revision is pending
 	}
 	base := all[0]
 	undone := st.undone(&base)
@@ -224,7 +227,8 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 	}
 	m := set.manifest(newest.Revision + 1) // with the rows of base
 	m.previous = newest.edit
-	if m.Interim = (&Interim{Follows: base.Revision, Pending: base.Revision + 1}); base.Interim != nil {
+	m.Interim = &Interim{Follows: base.Revision, Pending: base.Revision + 1}
+	if base.Interim != nil {
 		m.Interim.Pending = base.Interim.Pending
 	}
 	return &plan{next: m, docs: set.changed(), undone: undone}, set.check(m)
@@ -330,10 +334,13 @@ func (s *definitionSet) pause(stopped ManifestEntry) {
 	paused := *def
 	paused.Status = audience.Paused
 	e := s.entries[stopped.Key]
-	if e.Digest = paused.Digest(); e.Digest == stopped.Digest {
+	e.Digest = paused.Digest()
+	if e.Digest == stopped.Digest {
 		e = stopped
 	}
-	s.entries[e.Key], s.defs[e.Key], s.edited[e.Key] = e, &paused, true
+	s.entries[e.Key] = e
+	s.defs[e.Key] = &paused
+	s.edited[e.Key] = true
 }
 
 // Stops returns the audiences that a dry run's change pauses or deletes, if it does nothing else, and whether

@@ -263,7 +263,8 @@ func (s *identitySample) crowded() map[string]int {
 func (s *identitySample) unmerged() (unmerged, logins int) {
 	for pair, seen := range s.pairs {
 		if at, ok := s.anonymous[pair.other]; ok && at >= seen.covered {
-			if logins++; !seen.merged {
+			logins++
+			if !seen.merged {
 				unmerged++
 			}
 		}

@@ -35,7 +35,8 @@ func (e *examination) mapping(ctx context.Context) {
 				if isMissing(err) {
 					continue // the streams check reports it
 				}
-				if err != nil || log.CachedInfo().Cluster != nil && log.CachedInfo().Cluster.Leader == "" {
+				leaderless := err == nil && log.CachedInfo().Cluster != nil && log.CachedInfo().Cluster.Leader == ""
+				if err != nil || leaderless {
 					e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
 					return
 				}

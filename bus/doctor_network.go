@@ -132,7 +132,8 @@ func (e *examination) observePings(ctx context.Context) (report func()) {
 	}
 	return func() {
 		observing.Wait()
-		if rare = slices.DeleteFunc(rare, func(name string) bool { return name == "" }); len(rare) > 0 {
+		rare = slices.DeleteFunc(rare, func(name string) bool { return name == "" })
+		if len(rare) > 0 {
 			e.add(Warning, checkNetwork, strings.Join(rare, ", "), "pings are rare, so a host that loses its network keeps getting requests for minutes",
 				fmt.Sprintf("add `ping_interval: \"%v\"` and `ping_max: %d` to each server's configuration, "+
 					"and `ping_max: %d` to its cluster block, and restart one at a time",

@@ -201,7 +201,8 @@ func (e *examination) serving(status *statusResponse) {
 			wrong = append(wrong, m.Name+" has no valid lease")
 		}
 	}
-	states, unserved, upgrading := make(map[string]int), 0, 0
+	states := make(map[string]int)
+	var unserved, upgrading int
 	for _, p := range status.Partitions {
 		if p.Upgrade != nil {
 			upgrading += max(1, p.Upgrade.Left)

@@ -184,7 +184,13 @@ func (e *examination) patch(name, version string) {
 func atLeast(version string, major, minor int) bool {
 	var haveMajor, haveMinor int
 	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &haveMajor, &haveMinor)
-	return err == nil && (haveMajor > major || haveMajor == major && haveMinor >= minor)
+	if err != nil {
+		return false
+	}
+	if haveMajor != major {
+		return haveMajor > major
+	}
+	return haveMinor >= minor
 }
 
 // clocks compares each server's clock with this machine's, and so with the other servers'.

@@ -278,7 +278,9 @@ func (b *Bus) awaitCleanCheckpoints(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			listed = listed || c != nil && len(c.Erasing) > 0
+			if c != nil && len(c.Erasing) > 0 {
+				listed = true
+			}
 		}
 		if !listed {
 			return nil

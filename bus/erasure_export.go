@@ -56,7 +56,7 @@ func (e *Erasures) Check() error {
 		return fmt.Errorf("%w: %d partitions, want 1 to %d", ErrErasures, e.Partitions, subject.PartitionsMax)
 	case e.Erased == nil:
 		return fmt.Errorf("%w: the field erased is missing", ErrErasures)
-	case len(e.Secrets) > secretsMax || len(e.Secrets) == 0 && len(e.Erased) > 0:
+	case len(e.Secrets) > secretsMax, len(e.Secrets) == 0 && len(e.Erased) > 0:
 		return fmt.Errorf("%w: %d secrets, want 1 to %d", ErrErasures, len(e.Secrets), secretsMax)
 	case slices.ContainsFunc(e.Secrets, func(s []byte) bool { return len(s) != secretSize }):
 		return fmt.Errorf("%w: a secret is not %d bytes long", ErrErasures, secretSize)
@@ -138,7 +138,8 @@ func (c *Conn) importErasures(ctx context.Context, from *Erasures, restoring boo
 	}
 	for p := range b.inst.Partitions {
 		n, err := b.importInto(ctx, p, from, outside)
-		if erased += n; err != nil {
+		erased += n
+		if err != nil {
 			return erased, fmt.Errorf("import the erasure list of partition %d: %w", p, err)
 		}
 	}
@@ -164,7 +165,10 @@ func (e *Erasures) tombstones(p, partitions int) []partition.Tombstone {
 
 // supersedes reports whether a tombstone is of a later erasure, or ends the block of the same.
 func supersedes(t, old partition.Tombstone) bool {
-	return t.Time > old.Time || t.Time == old.Time && t.Open && !old.Open
+	if t.Time != old.Time {
+		return t.Time > old.Time
+	}
+	return t.Open && !old.Open
 }
 
 func (c *Conn) addSecrets(ctx context.Context, more [][]byte) error {

@@ -14,5 +14,6 @@ func (b *BlockedKeys) Hides(key membership.UserKey, m *partition.Message) bool {
 	list := b.listOf(key)
 	_, erased := list.ErasedSince(key, membership.Position{At: time.Unix(0, m.Time).UnixMilli(), Seq: m.Seq}, math.MaxUint64)
 	t, _ := list.Find(key, math.MaxUint64)
-	return erased && m.Seq < t.Seq || list.Drops(m)
+	precedesErasure := erased && m.Seq < t.Seq
+	return precedesErasure || list.Drops(m)
 }

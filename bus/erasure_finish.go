@@ -118,7 +118,8 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 			continue
 		}
 		err := b.erase(ctx, p, batch)
-		if b.transitionCache.invalidate(); err != nil {
+		b.transitionCache.invalidate()
+		if err != nil {
 			return users, err
 		}
 		users += len(batch)

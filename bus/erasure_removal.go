@@ -68,7 +68,9 @@ func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, transitions 
 			}
 			for i, t := range toRemove(records[audience], c.AckFloor.Stream) {
 				at.Order = i
-				t.Type, t.N, t.Cause = membership.Exited.String(), t.N+1, membership.CauseErased
+				t.Type = membership.Exited.String()
+				t.N++
+				t.Cause = membership.CauseErased
 				t.Position, t.At = at.String(), membership.FormatTime(at.At)
 				data, _ := json.Marshal(t) // cannot fail: it was decoded
 				if err := b.storeWithRetry(ctx, expecting(subject.Removal(c.Name, t.seq), data, 0)); err != nil {
@@ -92,7 +94,10 @@ func toRemove(record []removable, acknowledged uint64) (entries []removable) {
 			continue
 		}
 		if i+1 < len(record) {
-			if exit := record[i+1]; exit.Cause == membership.CauseMerge || exit.seq <= acknowledged && i+2 < len(record) {
+			exit := record[i+1]
+			endsRecord := i+2 == len(record)
+			delivered := exit.seq <= acknowledged
+			if exit.Cause == membership.CauseMerge || (delivered && !endsRecord) {
 				continue
 			}
 		}

@@ -191,7 +191,8 @@ func (p *InstallPlan) undo(ctx context.Context) error {
 	c := p.conn
 	now, revision, err := c.readInstallation(ctx)
 	overtaken := revision != p.abandoned && !reflect.DeepEqual(now, p.Before)
-	if overtaken || err != nil && !errors.Is(err, ErrNotInstalled) {
+	unreadable := err != nil && !errors.Is(err, ErrNotInstalled)
+	if overtaken || unreadable {
 		return err
 	}
 	own, _, err := c.surveyStreams(ctx)
@@ -295,7 +296,8 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 
 func (c *Conn) readInstallation(ctx context.Context) (Installation, uint64, error) {
 	m, err := c.getLast(ctx, subject.BucketInstallation, installationKey)
-	if isCode(err, codeNoStream) || err == nil && m == nil {
+	noRecord := err == nil && m == nil
+	if isCode(err, codeNoStream) || noRecord {
 		return Installation{}, 0, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}
 	if err != nil {

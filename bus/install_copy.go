@@ -62,7 +62,9 @@ const copyRounds = 3
 // own snapshots would not do: they stop at the stream's original end, and so lack the subjects rewritten
 // since. A consumer's pending count is also wrong during writes.
 func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error) error {
-	seed, seen, last := maphash.MakeSeed(), make(map[uint64]struct{}), uint64(0)
+	seed := maphash.MakeSeed()
+	seen := make(map[uint64]struct{})
+	var last uint64
 	for range copyRounds {
 		state, err := c.StreamState(ctx, stream)
 		if err != nil {

@@ -82,7 +82,9 @@ func (e Extent) Purged(before *Extent) bool {
 	if before == nil {
 		return false
 	}
-	return before.Messages > 0 && e.First > before.Last || e.First > before.Last+1
+	lostAll := before.Messages > 0 && e.First > before.Last
+	lostNext := e.First > before.Last+1
+	return lostAll || lostNext
 }
 
 // Transitions returns the extent of the stream of transitions.

@@ -170,9 +170,13 @@ func (p *InstallPlan) checkLimits(ctx context.Context) error {
 		return fmt.Errorf("read the account's limits: %w", err)
 	}
 	configs := streamConfigs(&p.After)
-	limits, streams, copies := account.Limits, len(configs)+len(p.foreign), int64(p.After.Replicas)
+	limits := account.Limits
+	streams := len(configs) + len(p.foreign)
+	copies := int64(p.After.Replicas)
 	if tier, ok := account.Tiers["R"+strconv.Itoa(p.After.Replicas)]; ok { // a tier counts only its own streams, and one replica
-		limits, streams, copies = tier.Limits, len(configs), 1
+		limits = tier.Limits
+		streams = len(configs)
+		copies = 1
 	}
 	var reserved int64
 	for _, want := range configs {

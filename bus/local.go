@@ -187,7 +187,9 @@ func (c *localCopy) adoptFiles() error {
 			continue
 		}
 		pc := c.partitions[p]
-		pc.path, pc.erasures, pc.wantedAt = path, erasures, time.Now()
+		pc.path = path
+		pc.erasures = erasures
+		pc.wantedAt = time.Now()
 	}
 	return err
 }
@@ -252,7 +254,9 @@ func (pc *localPartition) checkErasures(ctx context.Context) error {
 func (pc *localPartition) scrub(ctx context.Context, revision uint64) bool {
 	s := pc.shard
 	s.mu.Lock()
-	file, secrets, edited := pc.file, pc.secrets, pc.edited
+	file := pc.file
+	secrets := pc.secrets
+	edited := pc.edited
 	s.mu.Unlock()
 	if file == nil || revision < pc.erasures {
 		return false
@@ -324,7 +328,8 @@ func (pc *localPartition) closeFile() {
 }
 
 func (pc *localPartition) remove() error {
-	if pc.closeFile(); pc.path == "" {
+	pc.closeFile()
+	if pc.path == "" {
 		return nil
 	}
 	if err := recordfile.Remove(pc.path); err != nil {
@@ -354,7 +359,7 @@ func (c *localCopy) noteWanted() {
 	}
 	for _, pc := range c.partitions {
 		pc.shard.mu.Lock()
-		if !pc.wanted() || pc.file != nil && pc.file.Deleted() {
+		if !pc.wanted() || (pc.file != nil && pc.file.Deleted()) {
 			pc.discard()
 		}
 		pc.shard.mu.Unlock()

@@ -133,7 +133,9 @@ func (c *localCopy) beginScan(p int, newOwner bool) {
 	pc := c.partitions[p]
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
-	pc.scans, pc.current, pc.wantedAt = pc.scans+1, false, time.Now()
+	pc.scans++
+	pc.current = false
+	pc.wantedAt = time.Now()
 	pc.serving = pc.serving && !newOwner
 }
 

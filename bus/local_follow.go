@@ -158,7 +158,13 @@ func (s *localShard) due(ctx context.Context) bool {
 	}
 	s.comparedAt = time.Now()
 	state, err := s.bus.streamState(ctx, s.stream)
-	return err == nil && (state.Last < end || state.Last >= end+followLag || state.Last > end && time.Since(endedAt) > followEvery)
+	if err != nil {
+		return false
+	}
+	rewound := state.Last < end
+	farBehind := state.Last >= end+followLag
+	longBehind := state.Last > end && time.Since(endedAt) > followEvery
+	return rewound || farBehind || longBehind
 }
 
 // catchUp brings the shard's wanted copies up to date. It does nothing if a round that it waited for has made
@@ -221,7 +227,8 @@ func (s *localShard) runRound(ctx context.Context) error {
 	s.own = slices.DeleteFunc(s.own, func(seq uint64) bool { return seq <= cursor })
 	s.end, s.endedAt = end, time.Now()
 	for _, f := range all {
-		if f.checkFile(); complete && f.file == f.opened && f.scans == f.scan {
+		f.checkFile()
+		if complete && f.file == f.opened && f.scans == f.scan {
 			f.current, f.serving = true, true
 		}
 	}
@@ -326,7 +333,8 @@ func (s *localShard) openFiles(ctx context.Context, tokens []string) (all []foll
 func (pc *localPartition) validate(tokens []string) (follower, bool) {
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
-	if pc.checkFile(); pc.file != nil {
+	pc.checkFile()
+	if pc.file != nil {
 		if token := pc.file.Last().Token; token != "" && (!slices.Contains(tokens, token) || cursorOf(token) == noCursor) {
 			pc.shard.bus.log.Info("the local copy of a partition is out of date and is read again", "partition", pc.p)
 			pc.discard()
@@ -355,7 +363,8 @@ func (pc *localPartition) checkFile() {
 
 func (pc *localPartition) fail(err error) {
 	pc.shard.bus.log.Warn("the local copy of a partition has failed; reading its snapshots from NATS", "partition", pc.p, "dir", pc.shard.Dir, "err", err)
-	if pc.discard(); !recordfile.IsDamage(err) {
+	pc.discard()
+	if !recordfile.IsDamage(err) {
 		pc.shard.pausedUntil = time.Now().Add(copyRetryAfter)
 	}
 }

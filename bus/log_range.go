@@ -48,7 +48,8 @@ func (b *Bus) readRange(ctx context.Context, p int, r partition.ReadRange) (part
 		since := time.UnixMilli(r.Since).Add(-clockStepMax).UTC()
 		cfg = consumerConfig{Deliver: deliverAfter, Start: &since}
 	}
-	size, full, most := 0, false, cmp.Or(r.Max, rangeMax)
+	size, full := 0, false
+	most := cmp.Or(r.Max, rangeMax)
 	cfg.Want = min(most, pullMax) // live messages queue behind one pull on the connection
 	err = b.sweep(ctx, stream, cfg, min(state.Last, r.Below), func(m *nats.Msg, meta metadata) error {
 		if meta.seq <= r.After {
@@ -58,7 +59,8 @@ func (b *Bus) readRange(ctx context.Context, p int, r partition.ReadRange) (part
 			return errEnough
 		}
 		in.Messages = append(in.Messages, logMessage(m, meta, legacy))
-		if size += len(m.Data); len(in.Messages) == most || size >= rangeBytesMax {
+		size += len(m.Data)
+		if len(in.Messages) == most || size >= rangeBytesMax {
 			full = true
 			return errEnough
 		}

@@ -203,8 +203,11 @@ func (r *reader) startAt(found cursorCheck) consumerConfig {
 }
 
 func (r *reader) message(m *nats.Msg, meta metadata) {
+	if r.ctx.Err() != nil {
+		return
+	}
 	// A consumer on a replica that lags behind may start too early.
-	if r.ctx.Err() != nil || r.intact && meta.seq <= r.cursor.Seq {
+	if r.intact && meta.seq <= r.cursor.Seq {
 		return
 	}
 	r.cursor, r.intact = partition.Cursor{Seq: meta.seq, Time: meta.time}, true

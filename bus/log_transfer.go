@@ -77,7 +77,9 @@ func (b *Bus) storeSingly(subj string, bodies [][]byte, done func()) {
 // revisions, which is harmless. The checkpoint covers revisions that were purged, and so is read after the
 // log.
 func (b *Bus) rulesFirst(t partition.AppendTransfer, then func(error)) {
-	if known, ok := b.revisions.Load(t.To); ok && known.(uint64) >= t.Revision || t.Revision == 0 {
+	known, ok := b.revisions.Load(t.To)
+	hasRevision := ok && known.(uint64) >= t.Revision
+	if hasRevision || t.Revision == 0 {
 		then(nil)
 		return
 	}

@@ -221,7 +221,7 @@ func (c *Conn) eraseMessage(ctx context.Context, stream string, seq uint64) erro
 func (c *Conn) deleteMessage(ctx context.Context, stream string, seq uint64, overwrite bool) error {
 	body := map[string]any{"seq": seq, "no_erase": !overwrite}
 	err := c.call(ctx, &c.limiters.api, apiMessageDelete+stream, body, nil)
-	if isCode(err, codeNoSequence) || isCode(err, codeDeleteFailed) && isGone(err) {
+	if isCode(err, codeNoSequence) || (isCode(err, codeDeleteFailed) && isGone(err)) {
 		return nil
 	}
 	return err

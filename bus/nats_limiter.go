@@ -101,7 +101,8 @@ func (l *limiter) release() (queuedRequest, bool) {
 	}
 	w := l.waiting[l.head]
 	l.waiting[l.head] = queuedRequest{}
-	if l.head++; l.head > compactMin && l.head > len(l.waiting)/2 {
+	l.head++
+	if l.head > compactMin && l.head > len(l.waiting)/2 {
 		n := copy(l.waiting, l.waiting[l.head:])
 		clear(l.waiting[n:])
 		l.waiting, l.head = l.waiting[:n], 0

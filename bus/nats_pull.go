@@ -196,7 +196,8 @@ func (p *pull) fill() {
 	}
 	n, size := p.batch-p.open, p.conn.pullShare()
 	if p.large {
-		n, size, p.large = 1, 2*p.conn.nc.MaxPayload(), false
+		n, size = 1, 2*p.conn.nc.MaxPayload()
+		p.large = false
 	}
 	if p.open == 0 {
 		p.lastHeard.Store(time.Now().UnixNano()) // silence counts from here

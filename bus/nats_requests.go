@@ -126,7 +126,10 @@ func (r *requests) failAll(err error) {
 func (r *requests) received(m *nats.Msg) {
 	number, _, inBatch := strings.Cut(strings.TrimPrefix(m.Subject, r.prefix), ".")
 	id, position, err := parseAttempt(number)
-	if err != nil || inBatch && isBatchProgress(m.Data) {
+	if err != nil {
+		return
+	}
+	if inBatch && isBatchProgress(m.Data) {
 		return
 	}
 	c := r.take(id, position)

@@ -134,7 +134,8 @@ func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream strin
 	}
 	for _, filter := range filters {
 		m, err := c.getLimitedWait(ctx, cmp.Or(cfg.limiter, &c.limiters.reads), stream, getQuery{Seq: after + 1, Next: filter})
-		if err != nil || m != nil && m.Seq <= end {
+		found := m != nil && m.Seq <= end
+		if err != nil || found {
 			return true, err
 		}
 	}

@@ -68,7 +68,8 @@ func (a *Accounts) Upsert(ctx context.Context, account *Account, password string
 			return nil, err
 		}
 		i := slices.IndexFunc(all, func(other Account) bool { return other.Name == account.Name })
-		if replaced = i >= 0; !replaced && len(all) >= accountsMax {
+		replaced = i >= 0
+		if !replaced && len(all) >= accountsMax {
 			return nil, fmt.Errorf("%w: there are %d accounts; remove one first", ErrLimit, len(all))
 		}
 		account.Created = time.Now().UTC().Truncate(time.Millisecond)

@@ -178,7 +178,8 @@ func (k *WriteKeys) Update(ctx context.Context, name string, change func(*WriteK
 	if err != nil {
 		return nil, err
 	}
-	if all = slices.DeleteFunc(all, func(w storedKey) bool { return w.Name != name }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(w storedKey) bool { return w.Name != name })
+	if len(all) == 0 {
 		return nil, ErrNoKey
 	}
 	for i := range all {
@@ -186,7 +187,10 @@ func (k *WriteKeys) Update(ctx context.Context, name string, change func(*WriteK
 		if err := change(w); err != nil {
 			return nil, err
 		}
-		w.Name, w.Public, w.Secret, w.Created = old.Name, old.Public, old.Secret, old.Created
+		w.Name = old.Name
+		w.Public = old.Public
+		w.Secret = old.Secret
+		w.Created = old.Created
 	}
 	for i := range all {
 		if err := k.replace(ctx, &all[i]); err != nil {

@@ -134,7 +134,9 @@ func (s *scan) finished() bool { return s.after >= s.end && !s.beyond }
 func (s *scan) consumer() consumerConfig {
 	cfg := s.cfg
 	if s.after > 0 || cfg.Start == nil {
-		cfg.Deliver, cfg.StartSeq, cfg.Start = deliverFrom, s.after+1, nil
+		cfg.Deliver = deliverFrom
+		cfg.StartSeq = s.after + 1
+		cfg.Start = nil
 	}
 	return cfg
 }

@@ -153,7 +153,8 @@ func (c *shardCopy) copyRecord(ctx context.Context, w *copyWriter, m *nats.Msg) 
 	}
 	parts, previous := m.Header.Get(snapshotparts.Header), t.base+t.digest.count
 	t.digest.add(subj, parts, m.Data)
-	if c.total++; previous < t.last {
+	c.total++
+	if previous < t.last {
 		return nil
 	}
 	header := nats.Header{nats.ExpectedLastSeqHdr: {strconv.FormatUint(previous, 10)}}

@@ -42,7 +42,8 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 	}
 	revision := uint64(0)
 	if held != nil {
-		if revision = held.Seq; revision != l.revision {
+		revision = held.Seq
+		if revision != l.revision {
 			l.revision, l.since = revision, time.Now()
 		}
 		if time.Since(l.since) < l.expiry {

@@ -103,10 +103,12 @@ func (m *shardMigration) run(ctx context.Context) (shards int, err error) {
 			return inst.SnapshotShards, m.cleanUp(ctx)
 		}
 		if failure != nil {
-			if failures++; failures == 1 {
+			failures++
+			if failures == 1 {
 				giveUp = time.Now().Add(m.cfg.Patience)
 			}
-			if !retriesMigration(failure) || failures >= migrationAttemptsMin && time.Now().After(giveUp) {
+			exhausted := failures >= migrationAttemptsMin && time.Now().After(giveUp)
+			if !retriesMigration(failure) || exhausted {
 				return 0, m.explain(failure)
 			}
 			m.log.Warn("retrying", "what", "migrate the snapshots", "err", failure)
@@ -114,7 +116,8 @@ func (m *shardMigration) run(ctx context.Context) (shards int, err error) {
 		m.joined = true
 		stored := m.stored
 		ran, err := m.lease.try(ctx, func() error { return m.attempt(ctx, inst.sharded()) })
-		if failure = err; m.stored > stored {
+		failure = err
+		if m.stored > stored {
 			failures = 0
 		}
 		if !ran && retry.Sleep(ctx, m.lease.expiry/leaseRenewals) != nil {
@@ -183,7 +186,8 @@ func (m *shardMigration) fence(ctx context.Context) error {
 		return fmt.Errorf("look up the snapshots: %w", err)
 	}
 	info := s.CachedInfo()
-	if m.size = info.State.Bytes; info.Config.MaxMsgSize == FencedMessageSize {
+	m.size = info.State.Bytes
+	if info.Config.MaxMsgSize == FencedMessageSize {
 		return nil
 	}
 	info.Config.MaxMsgSize = FencedMessageSize

@@ -47,7 +47,8 @@ func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.Sn
 	subj := b.snapshotSubject(p, r.Key)
 	b.retryAsync("read a snapshot", func(end func(error)) {
 		b.readRecord(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
-			if end(err); err != nil || b.ctx.Err() != nil {
+			end(err)
+			if err != nil || b.ctx.Err() != nil {
 				return
 			}
 			in := partition.SnapshotRead{Key: r.Key, Data: data, Revision: seq}

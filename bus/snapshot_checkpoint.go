@@ -118,7 +118,8 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 func (b *Bus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	b.retryAsync("read a checkpoint", func(end func(error)) {
 		b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) {
-			if end(err); err != nil || b.ctx.Err() != nil {
+			end(err)
+			if err != nil || b.ctx.Err() != nil {
 				return
 			}
 			done(partition.CheckpointRead{Checkpoint: c})

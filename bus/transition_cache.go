@@ -96,7 +96,8 @@ func (t *transitionCache) begin(after uint64, drop func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.registers == nil {
-		t.registers, t.from, t.to = make(map[string]*cachedTransition), after, after
+		t.registers = make(map[string]*cachedTransition)
+		t.from, t.to = after, after
 		t.used = time.Now()
 		time.AfterFunc(tailKept, drop)
 	}

@@ -144,7 +144,8 @@ func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs, from uint64) (
 		delete(exits, record)
 		cutoffs.holds.note(record, meta.seq)
 		collecting := next == 0 && time.Unix(0, meta.time).Before(cutoffs.blank)
-		if meta.seq > state.Last || !collecting && len(exits) == 0 {
+		finished := !collecting && len(exits) == 0
+		if meta.seq > state.Last || finished {
 			return errEnough
 		}
 		if collecting && !strings.HasPrefix(m.Subject, removals) && cutoffs.expired(m, record, meta) {

@@ -91,7 +91,8 @@ type replacer struct {
 // prepare performs steps 1 to 3 and returns the safety copy. If it fails it undoes them.
 func (r *replacer) prepare(ctx context.Context, parts []string) (saved *File, err error) {
 	err = r.conn.Restoration().Check(ctx)
-	if r.resumed = errors.Is(err, bus.ErrRestoreIncomplete); err != nil && !r.resumed {
+	r.resumed = errors.Is(err, bus.ErrRestoreIncomplete)
+	if err != nil && !r.resumed {
 		return nil, err
 	}
 	path, err := filepath.Abs(r.options.SavePath)

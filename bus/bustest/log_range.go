@@ -60,7 +60,8 @@ func rangeIsRead(t *tester) {
 	if got[1].Kind != partition.TraitsMessage || got[1].Encoding != membership.MessagePack {
 		t.Errorf("the second message is a %s in encoding %d", got[1].Kind, got[1].Encoding)
 	}
-	if got, _, _ = t.readRange(0, partition.ReadRange{After: last - 1, Below: last}); len(got) != 0 {
+	got, _, _ = t.readRange(0, partition.ReadRange{After: last - 1, Below: last})
+	if len(got) != 0 {
 		t.Errorf("an empty range has %d messages", len(got))
 	}
 }

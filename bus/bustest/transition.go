@@ -76,9 +76,11 @@ func registerIsCompareAndSet(t *tester) {
 
 func registersAreApart(t *tester) {
 	keys := register("ada@example.org")
-	shadow, audience, key := keys, keys, keys
+	shadow := keys
 	shadow.Shadow = true
+	audience := keys
 	audience.Audience = "vip-2"
+	key := keys
 	key.Key = "ada@example.org."
 	for i, r := range []partition.RegisterKey{keys, shadow, audience, key} {
 		t.mustPublish(r, 0, 1, int64(100+i))

@@ -74,7 +74,8 @@ func removeBrokenSettings(data string) (unread []string, err error) {
 		settings := filepath.Join(dir, stream.Name(), server.JetStreamMetaFile)
 		checksum := filepath.Join(dir, stream.Name(), server.JetStreamMetaFileSum)
 		blocks, _ := filepath.Glob(filepath.Join(dir, stream.Name(), "msgs", "*.blk")) // the pattern is valid
-		if isNonEmpty(settings) && isNonEmpty(checksum) || !slices.ContainsFunc(blocks, isNonEmpty) {
+		intact := isNonEmpty(settings) && isNonEmpty(checksum)
+		if intact || !slices.ContainsFunc(blocks, isNonEmpty) {
 			continue
 		}
 		err = errors.Join(err, os.RemoveAll(settings), os.RemoveAll(checksum)) // otherwise the server would keep the broken files

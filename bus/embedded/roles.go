@@ -62,7 +62,9 @@ func (c *Config) addAccounts(opts *server.Options) error {
 		}
 	}
 	opts.Accounts, opts.SystemAccount = parsed.Accounts, parsed.SystemAccount
-	opts.Username, opts.Password, opts.Authorization = "", "", ""
+	opts.Username = ""
+	opts.Password = ""
+	opts.Authorization = ""
 	opts.CustomClientAuthentication = &roles{configured: parsed.Users, users: make(map[string]*server.User), token: c.Token}
 	return nil
 }

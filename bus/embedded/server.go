@@ -115,8 +115,9 @@ func (c *Config) isExposed() bool {
 
 // hasRoles reports whether clients have separate accounts.
 func (c *Config) hasRoles() bool {
-	return c.isExposed() && (c.User != "" || c.Token != "") ||
-		c.ProducerPassword != "" || c.SubscriberPassword != "" || c.GatewayPassword != ""
+	hasCredentials := c.User != "" || c.Token != ""
+	hasRolePassword := c.ProducerPassword != "" || c.SubscriberPassword != "" || c.GatewayPassword != ""
+	return (c.isExposed() && hasCredentials) || hasRolePassword
 }
 
 // Server is a running server.
@@ -290,7 +291,9 @@ func (c *Config) options() (*server.Options, error) {
 			return nil, fmt.Errorf("TLS certificate: %w", err)
 		}
 		pair.Present(conf)
-		opts.TLS, opts.TLSConfig, opts.TLSVerify = true, conf, c.TLSCA != ""
+		opts.TLS = true
+		opts.TLSConfig = conf
+		opts.TLSVerify = c.TLSCA != ""
 	}
 	return opts, nil
 }

@@ -157,7 +157,8 @@ func (c *Catalog) group(spans []*span) []*Named {
 			if ev.seq < s.from {
 				continue
 			}
-			if c.Read++; c.Read == 1 || ev.at < c.From {
+			c.Read++
+			if c.Read == 1 || ev.at < c.From {
 				c.From = ev.at
 			}
 			n := byName[ev.name]
@@ -267,7 +268,9 @@ func (c *Catalog) fit() {
 // add adds a sampled event. The latest comes first.
 func (n *Named) add(ev *Event) {
 	if n.Last == nil {
-		n.Last, n.people, n.by = ev, make(map[membership.UserKey]struct{}), make(map[string]*Property)
+		n.Last = ev
+		n.people = make(map[membership.UserKey]struct{})
+		n.by = make(map[string]*Property)
 	}
 	n.Sampled++
 	n.people[ev.Key] = struct{}{}
@@ -346,7 +349,9 @@ func summarize(byName map[string]*Property, sampled int, scale float64) []Proper
 	properties := []Property{}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		p := byName[name]
-		p.Share, p.Distinct, p.Values = float64(p.read)/float64(sampled), len(p.values), []Value{}
+		p.Share = float64(p.read) / float64(sampled)
+		p.Distinct = len(p.values)
+		p.Values = []Value{}
 		frequent := slices.SortedFunc(maps.Keys(p.values), func(a, b string) int { return cmp.Or(cmp.Compare(p.values[b], p.values[a]), cmp.Compare(a, b)) })
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})
@@ -392,7 +397,9 @@ func (j *Journal) rejected(ctx context.Context) ([]Rejected, error) {
 		r := &out[i]
 		reported, _ := strconv.Atoi(m.Header.Get(forwarding.HeaderCount)) // only a forwarder's report has it
 		r.Count += max(reported, 1)
-		r.Detail, r.At, r.Body = m.Header.Get(subject.HeaderDetail), m.Time.UnixMilli(), string(m.Data[:min(len(m.Data), rejectedBodyMax)])
+		r.Detail = m.Header.Get(subject.HeaderDetail)
+		r.At = m.Time.UnixMilli()
+		r.Body = string(m.Data[:min(len(m.Data), rejectedBodyMax)])
 	})
 	slices.SortFunc(out, func(a, b Rejected) int { return cmp.Compare(b.At, a.At) })
 	return out, err

@@ -140,10 +140,12 @@ func (c *census) choose(all []*span) []*span {
 	slices.SortFunc(all, func(a, b *span) int { return cmp.Compare(a.rank(), b.rank()) })
 	kept, size := make(map[blockID]*block), uint64(0)
 	for _, s := range all {
-		if size += s.size(); size > censusMax {
+		size += s.size()
+		if size > censusMax {
 			break
 		}
-		if s.block = c.blocks[s.blockID]; s.block == nil {
+		s.block = c.blocks[s.blockID]
+		if s.block == nil {
 			s.block = &block{next: s.index*batchMax + 1}
 		}
 		kept[s.blockID] = s.block
@@ -157,11 +159,13 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 	var unread []*span
 	required, size := 0, uint64(0)
 	for _, s := range spans {
-		if s.counted = s.next > s.to; s.counted {
+		s.counted = s.next > s.to
+		if s.counted {
 			continue
 		}
 		unread = append(unread, s)
-		if size += s.to - max(s.next, s.from) + 1; size <= censusReadMin {
+		size += s.to - max(s.next, s.from) + 1
+		if size <= censusReadMin {
 			required++
 		}
 	}

@@ -152,7 +152,11 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 		if err != nil {
 			return nil
 		}
-		out.Key, out.Type, out.Name, out.MessageID, occurred = ev.Key, audience.CallTypes()[ev.Call], ev.Name, ev.MessageID, ev.Timestamp
+		out.Key = ev.Key
+		out.Type = audience.CallTypes()[ev.Call]
+		out.Name = ev.Name
+		out.MessageID = ev.MessageID
+		occurred = ev.Timestamp
 		ev.SetPublishID(logged.PublishID, m.Data)
 		out.RetryID = ev.RetryID()
 		if ev.Import == nil {
@@ -163,11 +167,14 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 		if err != nil {
 			return nil
 		}
-		out.Key, out.Type, occurred = u.Key, "traits", u.Timestamp
+		out.Key = u.Key
+		out.Type = "traits"
+		occurred = u.Timestamp
 	default:
 		return nil
 	}
-	if out.Occurred = out.At; occurred != membership.Never {
+	out.Occurred = out.At
+	if occurred != membership.Never {
 		out.Occurred = min(occurred, out.At)
 	}
 	text, err := rules.JSONText(m.Data, encoding)

@@ -88,7 +88,9 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 func fitting(events []*Event, most int) int {
 	n, size := 0, 0
 	for _, ev := range slices.Backward(events) {
-		if size += len(ev.Body); n == most || n > 0 && size > bodiesMax {
+		size += len(ev.Body)
+		tooLarge := n > 0 && size > bodiesMax // the first event always fits
+		if n == most || tooLarge {
 			break
 		}
 		n++
@@ -137,7 +139,8 @@ func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Eve
 
 func (w *Wanted) wants(ev *Event) bool {
 	prefix, pattern := strings.CutSuffix(w.Event, "*")
-	named := w.Event == "" || ev.Name == w.Event || pattern && strings.HasPrefix(ev.Name, prefix)
+	matchesPattern := pattern && strings.HasPrefix(ev.Name, prefix)
+	named := w.Event == "" || ev.Name == w.Event || matchesPattern
 	said := w.Text == "" || strings.Contains(strings.ToLower(string(ev.Key)+"\n"+string(ev.Body)), w.Text)
 	return named && said && (w.Key == "" || ev.Key == w.Key)
 }

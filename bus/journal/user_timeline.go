@@ -49,7 +49,11 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	t := &Timeline{Key: key, Partition: p, Events: []*Event{}}
 	first := max(1, stream.CachedInfo().State.FirstSeq) // FirstSeq is 0 in a new log
 	may, received := mayMention(key), j.receivedOnce()
-	size, last, full := 0, uint64(0), false
+	var (
+		size int    // of the bodies in t.Events
+		last uint64 // the sequence of the oldest of them
+		full bool
+	)
 	for began := time.Now(); before > first && !full && len(t.Events) < limit && time.Since(began) < searchTimeout; {
 		from := max(first, before-min(before, batchMax))
 		var found []*Event
@@ -70,11 +74,16 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 		before = from
 		slices.Reverse(found)
 		for _, ev := range found {
-			if len(t.Events) == limit || size > 0 && size+len(ev.Body) > bodiesMax {
-				full, before, t.Since = true, last, t.Events[len(t.Events)-1].At
+			tooLarge := size > 0 && size+len(ev.Body) > bodiesMax
+			if len(t.Events) == limit || tooLarge {
+				full = true
+				before = last
+				t.Since = t.Events[len(t.Events)-1].At
 				break
 			}
-			t.Events, size, last = append(t.Events, ev), size+len(ev.Body), ev.Sequence
+			t.Events = append(t.Events, ev)
+			size += len(ev.Body)
+			last = ev.Sequence
 		}
 	}
 	if before > first {
@@ -126,7 +135,8 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 		if ev == nil || ev.Key != key {
 			continue // a transfer from another key
 		}
-		if size += len(ev.Body); len(t.Events) > 0 && size > bodiesMax {
+		size += len(ev.Body)
+		if len(t.Events) > 0 && size > bodiesMax {
 			t.Next = t.Events[len(t.Events)-1].Sequence
 			break
 		}
@@ -178,7 +188,8 @@ func (t *Timeline) Link(events []*Event, limit int) {
 	})
 	size := 0
 	for _, ev := range events[:min(len(events), limit)] {
-		if size += len(ev.Body); size > bodiesMax/4 {
+		size += len(ev.Body)
+		if size > bodiesMax/4 {
 			return
 		}
 		t.Linked = append(t.Linked, ev)
@@ -189,7 +200,9 @@ func (t *Timeline) Link(events []*Event, limit int) {
 // the key in several ways, the filter passes everything.
 func mayMention(key membership.UserKey) func([]byte) bool {
 	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == '-' || r == '_' || r == '.' || r == '@' || r == ':' || r >= '0' && r <= '9'
+		letter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+		digit := r >= '0' && r <= '9'
+		return letter || digit || strings.ContainsRune("-_.@:", r)
 	}
 	other := strings.ContainsFunc(string(key), func(r rune) bool { return !plain(r) })
 	number := !strings.ContainsFunc(string(key), func(r rune) bool { return r > '9' }) // 1e3 is 1000
@@ -230,7 +243,8 @@ func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMe
 	var bodies []json.RawMessage
 	size := 0
 	for _, m := range all {
-		if size += len(m.Data); size > bodiesMax/2 {
+		size += len(m.Data)
+		if size > bodiesMax/2 {
 			break
 		}
 		if json.Valid(m.Data) { // not a deletion marker

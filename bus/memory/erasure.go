@@ -53,7 +53,8 @@ func (b *Bus) EraseLog(p int, all partition.EraseLog, done func(partition.LogEra
 func (b *Bus) eraseLog(p int, e partition.Erase) bool {
 	found := slices.ContainsFunc(b.stored.logs[p].messages, func(m partition.Message) bool {
 		key, err := rules.KeyOf(m.Payload, m.Encoding)
-		return m.Seq < e.Before.Seq && belongs(&m, e.Key) && (m.Kind == partition.TransferMessage || err == nil && key == e.Key)
+		named := err == nil && key == e.Key
+		return m.Seq < e.Before.Seq && belongs(&m, e.Key) && (m.Kind == partition.TransferMessage || named)
 	})
 	b.stored.logs[p].erase(e.Key, e.Before.Seq)
 	b.eraseBackfills(p, e)

@@ -183,7 +183,8 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 		return
 	}
 	after := r.Revision - r.Skips - 1
-	if b.stored.successors[after] = b.successor(after); b.successor(after) != r.Revision {
+	b.stored.successors[after] = b.successor(after)
+	if b.successor(after) != r.Revision {
 		done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Refused, Successor: b.successor(after)})
 		return
 	}

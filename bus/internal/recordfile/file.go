@@ -156,14 +156,17 @@ func (f *File) load(size int64) {
 			f.set(e.slot, e.place, int(e.size))
 		}
 		f.garbage += int64(r.size())
-		pending, f.written, f.last = pending[:0], in.at, Commit{r.Seq, string(r.Data)}
+		pending = pending[:0]
+		f.written = in.at
+		f.last = Commit{r.Seq, string(r.Data)}
 	}
 }
 
 // set indexes a record. One that it replaces is assumed to have had the same size.
 func (f *File) set(slot digest, p place, size int) {
 	before := len(f.index)
-	if f.index[slot] = p; len(f.index) == before {
+	f.index[slot] = p
+	if len(f.index) == before {
 		f.garbage += int64(size)
 	}
 }
@@ -182,7 +185,8 @@ func (f *File) Put(r Record) uint64 {
 		r.previous = have.at() + 1
 	}
 	f.set(slot, placeOf(f.written+int64(len(f.buffer)), r.Seq), r.size())
-	if f.buffer = r.appendTo(f.buffer); len(f.buffer) >= bufferMax {
+	f.buffer = r.appendTo(f.buffer)
+	if len(f.buffer) >= bufferMax {
 		f.flush()
 	}
 	return r.Seq
@@ -232,7 +236,9 @@ func (f *File) Get(key string) (Record, bool) {
 	f.mu.Lock()
 	p, found := f.index[f.digestOf(key)]
 	found = found && (p.at() < f.written || f.flush())
-	file, end, erased := f.file, f.written, f.erased
+	file := f.file
+	end := f.written
+	erased := f.erased
 	f.mu.Unlock()
 	if !found {
 		return Record{}, false
@@ -395,7 +401,10 @@ func (f *File) replaceWith(next *File, from int64, keep func(Record)) error {
 	if err := errors.Join(os.Remove(f.path), os.Rename(next.path, f.path)); err != nil {
 		return err
 	}
-	f.file, f.index, f.written, f.garbage = next.file, next.index, next.written, next.garbage
+	f.file = next.file
+	f.index = next.index
+	f.written = next.written
+	f.garbage = next.garbage
 	return nil
 }
 
@@ -445,7 +454,9 @@ func (f *File) fail(err error) {
 
 func (f *File) close(reason error) {
 	if f.err == nil {
-		f.err, f.index, f.buffer = reason, nil, nil
+		f.err = reason
+		f.index = nil
+		f.buffer = nil
 		_ = f.file.Close() // a lost write fails a checksum
 	}
 }

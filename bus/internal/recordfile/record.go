@@ -110,7 +110,8 @@ func (r *reader) next() (Record, error) {
 		return Record{}, errDamaged
 	}
 	r.at += int64(size)
-	if r.sinceYield += size; r.sinceYield >= yieldAfter {
+	r.sinceYield += size
+	if r.sinceYield >= yieldAfter {
 		r.sinceYield = 0
 		runtime.Gosched()
 	}

@@ -350,7 +350,10 @@ func newChangeLine(item control.Item, revision uint64, counted *recorded.Forecas
 	if counted != nil && (!counted.Partial || item.Change != control.Unchanged) {
 		line.Estimated = counted.Rough
 		f := counted.Moves(membership.AudienceKey(item.Name))
-		line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
+		line.Members = &f.Members
+		line.Enter = &f.Enter
+		line.Leave = &f.Leave
+		line.Delayed = f.Delayed
 		line.Return = f.Return
 	}
 	return line

@@ -25,7 +25,9 @@ const previewRequestMax = 512 << 10
 // all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
 // large for a request, one process computes it from the same data.
 func (r *applyReview) previewImpact(ctx context.Context, drafts []*audience.Definition, plan *admin.Plan) (*recorded.Forecast, error) {
-	term, in, prune := r.term, r.in, r.flags.prune
+	term := r.term
+	in := r.in
+	prune := r.flags.prune
 	var counted *recorded.Forecast
 	say := term.sayEvery(2 * time.Second)
 	progress := func(f *recorded.Forecast) {
@@ -39,7 +41,8 @@ func (r *applyReview) previewImpact(ctx context.Context, drafts []*audience.Defi
 			progress(f)
 		})
 		silent.Stop()
-		if err == nil || !errors.Is(err, node.ErrNobody) && !errors.Is(err, node.ErrNoAnswer) && !errors.Is(err, nats.ErrPermissionViolation) {
+		noNodeReached := errors.Is(err, node.ErrNobody) || errors.Is(err, node.ErrNoAnswer) || errors.Is(err, nats.ErrPermissionViolation)
+		if !noNodeReached {
 			return counted, err
 		}
 		if errors.Is(err, node.ErrNoAnswer) {

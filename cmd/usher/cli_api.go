@@ -67,7 +67,7 @@ func (t *targetFlags) remote(term *terminal) (*admin.Remote, error) {
 		}
 	}
 	u, err := url.Parse(t.api)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.ContainsAny(t.api, "?#") {
+	if err != nil || !hasHTTPScheme(u) || u.Hostname() == "" || u.User != nil || strings.ContainsAny(t.api, "?#") {
 		return nil, usagef("--api: expected a URL without credentials or a query, such as https://usher.example.com")
 	}
 	token, err := t.apiToken(term)
@@ -87,6 +87,8 @@ func (t *targetFlags) remote(term *terminal) (*admin.Remote, error) {
 	return admin.NewRemote(t.api, token, config), nil
 }
 
+func hasHTTPScheme(u *url.URL) bool { return u.Scheme == "http" || u.Scheme == "https" }
+
 func (t *targetFlags) apiToken(term *terminal) (string, error) {
 	source := apiTokenVariable
 	token, _ := term.env(source)
@@ -97,7 +99,8 @@ func (t *targetFlags) apiToken(term *terminal) (string, error) {
 		}
 		source, token = t.tokenFile, strings.TrimPrefix(string(text), "\ufeff")
 	}
-	switch token = strings.TrimSpace(token); {
+	token = strings.TrimSpace(token)
+	switch {
 	case token == "":
 		return "", usagef("--api needs a token, but %s has none; `usher tokens create NAME --scope edit` creates one", source)
 	case strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r >= unicode.MaxASCII }):

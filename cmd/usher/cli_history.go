@@ -72,7 +72,8 @@ func reviewHistory(term *terminal, plan *admin.Plan) (concerns []string) {
 	sayHistoryUnknown(term, plan.HistoryError)
 	var losing, admitting []membership.AudienceKey
 	for i, l := range losses {
-		if losing = append(losing, l.Key); i < gapsShown {
+		losing = append(losing, l.Key)
+		if i < gapsShown {
 			term.say("warning: %s: %s\n  to load them again, %s", l.Key, l.Problem, l.Remedy)
 		}
 	}

@@ -104,7 +104,9 @@ func (o *offlineFlags) peekFields(term *terminal) backtest.Fields {
 
 // open opens the log for the conditions of a rule set.
 func (o *offlineFlags) open(ctx context.Context, term *terminal, set *rules.RuleSet) (*eventlog.Reader, error) {
-	o.events.Paths, o.events.Entities, o.events.Offline = set.ReadPaths, set.Entities, true
+	o.events.Paths = set.ReadPaths
+	o.events.Entities = set.Entities
+	o.events.Offline = true
 	log, err := openLog(ctx, term, o.log, &o.logFlags)
 	if err != nil {
 		return nil, &usageError{err: err}

@@ -75,7 +75,8 @@ func reportBadLines(p progress, strict bool) func(*eventlog.BadLine) error {
 		if listed[bad.Why] {
 			return nil
 		}
-		if n++; n <= badLinesShown {
+		n++
+		if n <= badLinesShown {
 			listed[bad.Why] = bad.LacksColumn()
 			p.say(bad.Error())
 		}

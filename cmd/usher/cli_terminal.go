@@ -148,7 +148,9 @@ func oneLine(text string) string {
 
 // isTerminalControl reports whether a terminal would interpret a character instead of displaying it.
 func isTerminalControl(r rune) bool {
-	return unicode.IsControl(r) || '\u202a' <= r && r <= '\u202e' || '\u2066' <= r && r <= '\u2069'
+	isBidiEmbedding := '\u202a' <= r && r <= '\u202e' // or an override
+	isBidiIsolate := '\u2066' <= r && r <= '\u2069'
+	return unicode.IsControl(r) || isBidiEmbedding || isBidiIsolate
 }
 
 func escaped(text string, hidden func(rune) bool) string {

@@ -103,7 +103,8 @@ func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, k
 	} else {
 		for _, key := range keys {
 			n := leaving.Audiences[key].Members
-			if all += n; n > 0 {
+			all += n
+			if n > 0 {
 				sayMoves(term, key, *leaving.Audiences[key])
 			}
 		}

@@ -92,12 +92,13 @@ func switching(term *terminal, ofDestination, ofChannel switchFunc, effect strin
 		all, _ := service.Statuses(ctx) // only for the notes
 		for i := range all {
 			s := &all[i]
-			affected := s.Name == name || isChannel && s.Channel == target
+			onChannel := isChannel && s.Channel == target
+			affected := s.Name == name || onChannel
 			if affected && s.MayHaveWaiting() {
 				term.say("note: %s has %s", s.Name, s.WaitingText())
 			}
 			switch {
-			case isChannel && s.Channel == target && s.Paused && !s.ChannelPaused:
+			case onChannel && s.Paused && !s.ChannelPaused:
 				term.say("note: %s has a pause of its own, and stays paused", s.Name)
 			case !isChannel && s.Name == name && s.ChannelPaused && !s.Paused:
 				term.say("note: %s sends nothing while its channel is paused; %s continues", name, destination.ResumeChannelCommand(s.Channel))

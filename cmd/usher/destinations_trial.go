@@ -42,7 +42,8 @@ The exit code is 1 unless the destination accepts the request.`,
   usher destinations test reminder --user-key u_42 --dry-run`,
 		Args: cobra.ExactArgs(1),
 		PreRunE: func(*cobra.Command, []string) error {
-			if flags.options.Data = []byte(flags.data); flags.data != "" && !json.Valid(flags.options.Data) {
+			flags.options.Data = []byte(flags.data)
+			if flags.data != "" && !json.Valid(flags.options.Data) {
 				return usagef(`--carry: expected a JSON object, such as '{"total": 12.5}'`)
 			}
 			if flags.attributes != "" && json.Unmarshal([]byte(flags.attributes), &flags.options.Attributes) != nil {
@@ -78,9 +79,12 @@ func (f *destinationsTestFlags) test(ctx context.Context, term *terminal, svc *c
 	response := result.Response
 	if term.asJSON {
 		err = term.object(result)
-	} else if printRequest(term, &result.Request); response != nil && response.Status != 0 {
-		term.print("%d %s", response.Status, http.StatusText(response.Status))
-		term.print("%s", response.Body)
+	} else {
+		printRequest(term, &result.Request)
+		if response != nil && response.Status != 0 {
+			term.print("%d %s", response.Status, http.StatusText(response.Status))
+			term.print("%s", response.Body)
+		}
 	}
 	if err == nil && response != nil && response.Outcome != preset.Delivered {
 		err = fmt.Errorf("not delivered (%s): %s", response.Outcome, response.Error)
@@ -132,7 +136,8 @@ func receive(ctx context.Context, term *terminal, address string) error {
 		}
 		shown := outbound.Preview{Method: r.Method, URL: r.RequestURI, Header: map[string]string{}, Body: string(body)}
 		for name := range r.Header {
-			if shown.Header[name] = r.Header.Get(name); outbound.SecretName(name) {
+			shown.Header[name] = r.Header.Get(name)
+			if outbound.SecretName(name) {
 				shown.Header[name] = outbound.Redacted
 			}
 		}

@@ -73,11 +73,12 @@ func (p *publicURL) String() string {
 }
 
 func (p *publicURL) Set(text string) error {
-	if p.url = nil; text == "" {
+	p.url = nil
+	if text == "" {
 		return nil
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.ContainsAny(text, "?#") {
+	if err != nil || !hasHTTPScheme(u) || u.Host == "" || u.User != nil || strings.ContainsAny(text, "?#") {
 		return errors.New("want an http or https URL without credentials or a query, such as https://shop.example/usher")
 	}
 	if strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/v1") {
@@ -168,7 +169,9 @@ func runGateway(ctx context.Context, term *terminal, flags *standaloneFlags) (er
 	if err != nil {
 		return err
 	}
-	cfg.Logger, cfg.ConnectPatience, cfg.Name = log, flags.wait, "usher gateway"
+	cfg.Logger = log
+	cfg.ConnectPatience = flags.wait
+	cfg.Name = "usher gateway"
 	var metrics *listener.Listener
 	if flags.metrics != "" {
 		if metrics, err = listen("metrics", flags.metrics); err != nil {

@@ -224,7 +224,8 @@ func importEvents(ctx context.Context, term *terminal, flags *importFlags, svc *
 		if time.Since(last) < plainInterval {
 			return
 		}
-		switch last = time.Now(); stage {
+		last = time.Now()
+		switch stage {
 		case importer.Reading:
 			term.say("read %s", count(done, "row"))
 		case importer.Comparing:

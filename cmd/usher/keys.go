@@ -205,7 +205,9 @@ func newKeysList(term *terminal) *cobra.Command {
 
 // formatKey describes a key and its options on one line.
 func formatKey(key *bus.WriteKey) string {
-	kind, rate, origins := "server", "any rate", ""
+	kind := "server"
+	rate := "any rate"
+	origins := ""
 	if key.Public {
 		kind = "public"
 	}

@@ -25,7 +25,9 @@ and everything that could not be carried exactly. See docs/releases/0.1.0.md.`,
 		Example: `  usher migrate ./usher-data ./usher-data-new`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			options.From, options.To, options.Logger = args[0], args[1], newLogger(term, "text")
+			options.From = args[0]
+			options.To = args[1]
+			options.Logger = newLogger(term, "text")
 			report, err := migrate.Run(cmd.Context(), options)
 			if err != nil {
 				return explainMigrate(err)

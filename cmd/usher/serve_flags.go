@@ -279,7 +279,9 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	if s.given("idle") {
 		cfg.Installation.Idle = audience.Millis(s.idle.Milliseconds())
 	}
-	cfg.Installation.NoActivity, cfg.Installation.LinkCalls, cfg.Installation.Recreate = s.noActivity, s.linkCalls, s.recreate
+	cfg.Installation.NoActivity = s.noActivity
+	cfg.Installation.LinkCalls = s.linkCalls
+	cfg.Installation.Recreate = s.recreate
 	if s.given("forget-keys") {
 		cfg.Installation.ForgetKeys = audience.Millis(s.forgetKeys.Milliseconds())
 	}
@@ -338,7 +340,8 @@ func (d *destinationFlags) add(f *pflag.FlagSet) {
 func (d *destinationFlags) opener(term *terminal) (func(preset.Config) (preset.Sender, error), error) {
 	policy := outbound.Policy{Env: term.env}
 	for binding := range strings.SplitSeq(strings.Join(d.secrets, ";"), ";") {
-		if binding = strings.TrimSpace(binding); binding == "" {
+		binding = strings.TrimSpace(binding)
+		if binding == "" {
 			continue
 		}
 		if err := policy.AllowSecret(binding); err != nil {

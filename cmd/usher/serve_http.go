@@ -24,10 +24,13 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	routes.DescribeGateway(served.OpenAPI())
 	cfg := webconsole.Config{Node: s.node, API: served, Log: s.log, Port: port}
 	cfg.Open = s.flags.anonymous() // if NATS lets anonymous clients change audiences, the console need not be stricter
-	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
+	cfg.RequireAuth = s.flags.requireAuth
+	cfg.Loopback = isLocal(s.flags.http)
+	cfg.OIDC = s.oidc
 	cfg.Setup = s.flags.logFormat != "json" // only the text banner shows the code
 	mux := http.NewServeMux()
-	if cfg.Gateway = s.gatewayURL(); cfg.Gateway == "" && cfg.Open && cfg.Loopback && !cfg.RequireAuth && cfg.OIDC == nil {
+	cfg.Gateway = s.gatewayURL()
+	if cfg.Gateway == "" && cfg.Open && cfg.Loopback && !cfg.RequireAuth && cfg.OIDC == nil {
 		cfg.Gateway, cfg.GatewayLocal = s.mountLocalGateway(mux), true
 	}
 	if cfg.OIDC != nil {

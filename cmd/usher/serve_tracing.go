@@ -53,7 +53,7 @@ func (t *tracingFlags) wanted(term *terminal) bool {
 func (t *tracingFlags) check(term *terminal) error {
 	if t.endpoint != "" {
 		u, err := url.Parse(t.endpoint)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || u.Host == "" || !hasHTTPScheme(u) {
 			return usagef("--otlp-endpoint %q: expected a URL such as http://127.0.0.1:4318", t.endpoint)
 		}
 	}

@@ -162,12 +162,14 @@ func (f *syncFlags) newJob(term *terminal, source string) (*syncJob, error) {
 	f.applyTo(&s.People, term)
 	piped := 0
 	traitsync.EditTables(&s.Feed, func(t *table.Table) {
-		if t.Stdin, t.Env = term.in, term.env; t.From == "-" {
+		t.Stdin = term.in
+		t.Env = term.env
+		if t.From == "-" {
 			piped++
 		}
 	})
 	switch {
-	case piped > 1 || piped > 0 && f.every != "":
+	case piped > 1, piped > 0 && f.every != "":
 		return nil, usagef("standard input can be read only once: it supplies one table, and cannot be combined with --every")
 	case s.People.From == "-" && state.Name == "" && !f.dryRun:
 		return nil, usagef("standard input needs --state-name NAME, which identifies this table between runs")
@@ -199,7 +201,8 @@ func explainSync(err error) error {
 func (s *syncJob) preview(ctx context.Context) error {
 	shown := 0
 	result, err := s.once(ctx, nil, func(payload []byte) error {
-		if shown++; shown > dryRunShown {
+		shown++
+		if shown > dryRunShown {
 			return nil
 		}
 		_, err := fmt.Fprintf(s.term.data(), "%s\n", payload)

@@ -75,7 +75,8 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 			}
 		},
 		Bad: func(err error) {
-			if bad++; bad <= badLinesShown {
+			bad++
+			if bad <= badLinesShown {
 				say(err.Error())
 			}
 			if bad == badLinesShown {

@@ -119,7 +119,8 @@ trigger. Add --announce if the change is real and should send its messages.`,
 		if err != nil {
 			return err
 		}
-		if term.say("%s is queued for the nodes", args[0]); detach {
+		term.say("%s is queued for the nodes", args[0])
+		if detach {
 			return nil
 		}
 		if _, err := node.Status(ctx, svc.Conn().NATS()); errors.Is(err, node.ErrNobody) {
@@ -166,7 +167,9 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
   usher schedules preview crm.yaml --limit 3`,
 		Args: cobra.ExactArgs(1),
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			if request.Name, request.By = args[0], cliActor().Name; filepath.Ext(args[0]) != "" {
+			request.Name = args[0]
+			request.By = cliActor().Name
+			if filepath.Ext(args[0]) != "" {
 				text, err := os.ReadFile(args[0])
 				if err != nil {
 					return usagef("%w", err)

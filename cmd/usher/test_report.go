@@ -59,7 +59,8 @@ func (t *testRun) moments(b *strings.Builder) {
 		m := &t.outcome.Moments[i]
 		if missing != nil && missing.At < m.At {
 			missingLine(b, missing)
-			if missing = nil; t.outcome.Surplus == nil {
+			missing = nil
+			if t.outcome.Surplus == nil {
 				return
 			}
 		}

@@ -74,7 +74,9 @@ func readTimeline(ctx context.Context, term *terminal, nc *nats.Conn, key member
 		say("searched back to %s", instant(t.Since))
 		var more *journal.Timeline
 		if more, err = node.Timeline(ctx, nc, key, t.Next, last-len(t.Events)); err == nil {
-			t.Events, t.Next, t.Since = append(t.Events, more.Events...), more.Next, more.Since
+			t.Events = append(t.Events, more.Events...)
+			t.Next = more.Next
+			t.Since = more.Since
 		}
 	}
 	return t, err
@@ -91,7 +93,8 @@ func printTimeline(term *terminal, t *journal.Timeline) error {
 	for _, ev := range slices.Concat(t.Events, t.Linked) {
 		as := ""
 		if ev.Key != t.Key {
-			if as = " (as " + oneLine(string(ev.Key)) + ")"; t.Next > 0 && ev.At < t.Since {
+			as = " (as " + oneLine(string(ev.Key)) + ")"
+			if t.Next > 0 && ev.At < t.Since {
 				continue
 			}
 		}

@@ -79,7 +79,8 @@ type finding struct {
 }
 
 func validate(ctx context.Context, term *terminal, flags *validateFlags, paths []string) error {
-	if flags.from < 0 || flags.from > 0 && flags.log != "" {
+	hasTwoSources := flags.from > 0 && flags.log != ""
+	if flags.from < 0 || hasTwoSources {
 		return usagef("pass either --log FILE or a positive --from, such as --from 24h")
 	}
 	documents, err := readDocuments(ctx, term, paths)

@@ -51,7 +51,9 @@ func FindOwners(ctx context.Context, nc *nats.Conn, addresses []membership.UserK
 		case len(r.Users)+len(r.Entities) == 0 && !r.MoreUntrusted:
 			o.Unmatched = append(o.Unmatched, texts[i])
 		}
-		o.Keys, o.Spared, o.MoreSpared = append(o.Keys, trusted...), append(o.Spared, untrusted...), o.MoreSpared || r.MoreUntrusted
+		o.Keys = append(o.Keys, trusted...)
+		o.Spared = append(o.Spared, untrusted...)
+		o.MoreSpared = o.MoreSpared || r.MoreUntrusted
 		for _, m := range r.Entities {
 			if m.Trusted {
 				o.Entities = append(o.Entities, m.Key)

@@ -89,7 +89,8 @@ func Lift(ctx context.Context, svc *control.Service, actor control.Actor, keys [
 			if err != nil {
 				return err
 			}
-			if each(key, lifted); lifted {
+			each(key, lifted)
+			if lifted {
 				count++
 			}
 		}

@@ -32,7 +32,8 @@ func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)
 func ReadAddresses(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
 	checked := 0
 	return readList(ctx, in, "address", column, warn, func(text string) error {
-		if checked++; checked == 1 && column == "" && IsAddressHeader(text) {
+		checked++
+		if checked == 1 && column == "" && IsAddressHeader(text) {
 			return source.ErrHeader
 		}
 		_, err := address.Normalize(text)

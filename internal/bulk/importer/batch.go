@@ -349,8 +349,12 @@ func (b *Batch) usage(ev *rules.Event) *usage {
 		if t.counts(ev) {
 			t = t.of(ev)
 			const slack = 2 * hour // for clock skew and days of 25 hours
-			u.targets, u.from, u.before = append(u.targets, t), min(u.from, b.now-int64(t.Span)-slack), max(u.before, t.before)
-			u.earliest, u.live, u.addsUp = min(u.earliest, t.before), max(u.live, t.live), u.addsUp || t.AddsUp
+			u.targets = append(u.targets, t)
+			u.from = min(u.from, b.now-int64(t.Span)-slack)
+			u.before = max(u.before, t.before)
+			u.earliest = min(u.earliest, t.before)
+			u.live = max(u.live, t.live)
+			u.addsUp = u.addsUp || t.AddsUp
 		}
 	}
 	if len(u.targets) == 0 {

@@ -28,7 +28,9 @@ func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, p
 	if err := b.takeover.Fetch(ctx, conn.NATS()); err != nil {
 		return err
 	}
-	add, begins, read := b.logReader(), int64(history.Always), 0
+	add := b.logReader()
+	begins := int64(history.Always)
+	read := 0
 	for p := range installation.Partitions {
 		state, err := conn.StreamState(ctx, subject.LogStream(p))
 		if err != nil {
@@ -136,7 +138,8 @@ func (b *Batch) noteUnowned(r *record, logins []record, loginInSource bool) {
 		b.unowned.unmerged++
 	case i >= 0 && slices.ContainsFunc(u.targets, func(t *target) bool {
 		backfilled := r.ingested >= t.live && max(r.ingested, logins[i].ingested) < b.history.Added(t.ID)
-		return backfilled && (t.AddsUp || r.at < t.live && r.at >= b.now-int64(t.Span))
+		inWindowBeforeLive := r.at < t.live && r.at >= b.now-int64(t.Span)
+		return backfilled && (t.AddsUp || inWindowBeforeLive)
 	}):
 		b.unowned.backfilled++
 	}

@@ -138,7 +138,9 @@ func (m *matching) nearest(live *record, within int64, idsMatch bool) *event {
 	var candidates []*event
 	for before := after - 1; len(candidates) < candidatesMax && (before >= 0 || after < len(m.events)); {
 		var e *event
-		if after == len(m.events) || before >= 0 && live.at-m.events[before].at <= m.events[after].at-live.at {
+		hasLater := after < len(m.events)
+		earlierIsNearest := hasLater && before >= 0 && live.at-m.events[before].at <= m.events[after].at-live.at
+		if !hasLater || earlierIsNearest {
 			e, before = &m.events[before], before-1
 		} else {
 			e, after = &m.events[after], after+1

@@ -119,7 +119,8 @@ func (b *Batch) resolveKey(records []record) error {
 				}
 			}
 		}
-		if r.key = user; user != "" {
+		r.key = user
+		if user != "" {
 			if err := b.users.add(&r); err != nil {
 				return err
 			}
@@ -192,7 +193,8 @@ func (m *message) fill(events []event, ordinal int) ([]event, int) {
 		if e.usable() {
 			m.events++
 		}
-		if ordinal++; n+1 == len(events) || !tied(e.record, events[n+1].record) {
+		ordinal++
+		if n+1 == len(events) || !tied(e.record, events[n+1].record) {
 			ordinal = 0
 		}
 	}

@@ -57,8 +57,12 @@ func (b *Batch) plan() error {
 	if err != nil {
 		return err
 	}
-	b.survey, b.Counts.Duplicates, b.Counts.Live, b.Counts.Usable = s, s.duplicates, s.live, s.usable
-	b.Counts.Repeated, b.Counts.Overlapping = s.repeated, s.overlapping
+	b.survey = s
+	b.Counts.Duplicates = s.duplicates
+	b.Counts.Live = s.live
+	b.Counts.Usable = s.usable
+	b.Counts.Repeated = s.repeated
+	b.Counts.Overlapping = s.overlapping
 	return nil
 }
 
@@ -81,9 +85,12 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 	if s.similar == 0 && len(m.similar) > 0 {
 		s.example = [2]record{*m.similar[0][0], *m.similar[0][1]}
 	}
-	s.duplicates, s.byID, s.similar = s.duplicates+m.duplicates, s.byID+m.byID, s.similar+len(m.similar)
+	s.duplicates += m.duplicates
+	s.byID += m.byID
+	s.similar += len(m.similar)
 	s.unpaired += m.unpaired
-	sums, copies, margin := 0, 0, max(skewMax, b.resolution)
+	sums, copies := 0, 0
+	margin := max(skewMax, b.resolution)
 	for i := range m.events {
 		e := &m.events[i]
 		if e.usable() {

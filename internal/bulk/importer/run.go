@@ -120,7 +120,9 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	report.Counts, report.Conditions, report.Check = b.Counts, b.Conditions(), b.summarize(ctx, conn.NATS())
+	report.Counts = b.Counts
+	report.Conditions = b.Conditions()
+	report.Check = b.summarize(ctx, conn.NATS())
 	cfg.warn(report, append(warnings, b.missingProperties()...)...)
 	if cfg.Confirm != nil {
 		asked := time.Now()
@@ -205,7 +207,8 @@ func (c *Config) send(ctx context.Context, svc *control.Service, b *Batch, repor
 	if err != nil {
 		return err
 	}
-	if report.Result = *result; !result.EndsEarly.IsZero() {
+	report.Result = *result
+	if !result.EndsEarly.IsZero() {
 		c.warn(report, Warning{"ends_early", "the source ends at " + membership.FormatTime(result.EndsEarly.UnixMilli()) +
 			", over a day before the live history begins, so that stays incomplete; if nothing is missing, pass --covers-from"})
 	}
@@ -229,7 +232,8 @@ func (c *Config) progress(stage Stage, done, total int) {
 
 func (c *Config) warn(report *Report, warnings ...Warning) {
 	for _, w := range warnings {
-		if report.Warnings = append(report.Warnings, w); c.Warn != nil {
+		report.Warnings = append(report.Warnings, w)
+		if c.Warn != nil {
 			c.Warn(w)
 		}
 	}

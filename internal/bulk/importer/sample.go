@@ -45,7 +45,11 @@ func (b *Batch) newSample() *rules.ImportSample {
 
 func (s *survey) addToSample(e *event) {
 	s.sample.Add(e.call, e.name, e.at, e.body)
-	if n := len(s.keys); n == 0 || n < sampledKeysMax && string(s.keys[n-1]) != e.key {
+	n := len(s.keys)
+	if n >= sampledKeysMax {
+		return
+	}
+	if n == 0 || string(s.keys[n-1]) != e.key {
 		s.keys = append(s.keys, membership.UserKey(strings.Clone(e.key)))
 	}
 }

@@ -204,8 +204,11 @@ func (s *sending) awaitNodes(ctx context.Context) error {
 			}
 			read = read && p.Seq >= ends[p.Partition]
 		}
-		if t := &status.Total; read {
-			if patience--; patience == 0 || t.Lag == 0 && t.Held+t.Unacknowledged+t.Giving == 0 {
+		if read {
+			patience--
+			t := &status.Total
+			settled := t.Lag == 0 && t.Held+t.Unacknowledged+t.Giving == 0
+			if settled || patience == 0 {
 				return nil
 			}
 		}

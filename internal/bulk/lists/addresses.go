@@ -54,7 +54,8 @@ func readAddresses(ctx context.Context, svc *control.Service, r *Request) (*file
 func (f *file) readAddressRows(ctx context.Context, r *Request) (rows []source.ID, texts []string, err error) {
 	list := source.IDList{Data: []byte(r.Text), Column: r.Column, Warn: f.warn}
 	err = suppress.ReadRows(ctx, list, func(row source.ID) error {
-		if rows = append(rows, row); row.Bad == nil {
+		rows = append(rows, row)
+		if row.Bad == nil {
 			texts = append(texts, row.Text)
 		}
 		if len(texts) > IDsMax {
@@ -71,7 +72,8 @@ func (f *file) findUsers(ctx context.Context, svc *control.Service, texts []stri
 	if err != nil {
 		return nil, err
 	}
-	if f.unindexed = len(index.Traits) == 0; f.unindexed {
+	f.unindexed = len(index.Traits) == 0
+	if f.unindexed {
 		return make([]node.AddressResult, len(texts)), nil
 	}
 	return known.ByAddress(ctx, svc.Conn().NATS(), texts, true)
@@ -138,7 +140,9 @@ func owners(text string, found *node.AddressResult) (keys []usher.UserKey) {
 func (m *matcher) finish() {
 	m.addresses = slices.Sorted(maps.Keys(m.canonical))
 	m.Addresses = len(m.addresses)
-	m.IDs, m.Checked, m.Known = len(m.ids), len(m.ids), len(m.ids)
+	m.IDs = len(m.ids)
+	m.Checked = len(m.ids)
+	m.Known = len(m.ids)
 	const stillExcluded = "A channel that excludes the list skips them under any ID"
 	switch {
 	case m.unindexed:

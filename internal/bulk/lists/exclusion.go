@@ -49,7 +49,9 @@ func (u *upload) keepsTag(ctx context.Context) (bool, error) {
 // planInPlace is [upload.compare] for a list that keeps its tag. An editor can only add to it, and so can a file
 // with a mistyped address, whose owner would otherwise leave the list.
 func (u *upload) planInPlace(ctx context.Context, f *file) (removed []usher.UserKey, err error) {
-	u.tag, u.immediate, u.addsOnly = u.tags[0], true, control.Restricted(ctx) || f.mistyped
+	u.tag = u.tags[0]
+	u.immediate = true
+	u.addsOnly = control.Restricted(ctx) || f.mistyped
 	current := u.isApplied(ctx) && u.awaitLogEnds(ctx)
 	removed, err = u.compare(ctx, f)
 	if err != nil && !errors.Is(err, errPending) {

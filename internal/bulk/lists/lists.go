@@ -167,10 +167,12 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 		if err := json.Unmarshal(all[i].Canonical(), &l.fields); err != nil {
 			return nil, err
 		}
-		if l.tags = tagsOf(l.fields["when"], l.trait()); l.tags == nil {
+		l.tags = tagsOf(l.fields["when"], l.trait())
+		if l.tags == nil {
 			return nil, control.Refusef(control.CodeExists, "the audience %s exists and is not an uploaded list, or its condition was edited: choose another key", key)
 		}
-		if l.entity = all[i].Scope; r.Entity != "" && r.Entity != l.entity {
+		l.entity = all[i].Scope
+		if r.Entity != "" && r.Entity != l.entity {
 			return nil, control.Refusef(control.CodeExists, "the list %s has scope %s: choose another key", key, audience.ScopeName(l.entity))
 		}
 	}
@@ -299,7 +301,8 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 				f.Removed, removed = f.Removed+1, append(removed, m.Key)
 			}
 		}
-		if after = page.Next; after == "" {
+		after = page.Next
+		if after == "" {
 			return removed, nil
 		}
 	}

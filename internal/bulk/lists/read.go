@@ -80,7 +80,8 @@ func read(ctx context.Context, r *Request, keyOf func(string) (usher.UserKey, er
 	if err := list.Read(ctx, add); err != nil {
 		return nil, control.Refusef(control.CodeInvalid, "%s", err)
 	}
-	if f.IDs = len(f.ids); f.Erased > 0 {
+	f.IDs = len(f.ids)
+	if f.Erased > 0 {
 		f.warn(fmt.Sprintf("IDs of erased users are left out: %d. If such a user returns, the list does not include them until it is uploaded again", f.Erased))
 	}
 	return f, nil
@@ -97,7 +98,9 @@ func (f *file) add(id source.ID, key usher.UserKey) error {
 	case len(f.ids) == IDsMax:
 		return errors.New("a list holds at most 100,000 IDs: sync a trait for a larger one")
 	default:
-		if f.ids, f.listed[key] = append(f.ids, key), true; len(f.Sample) < sampleMax {
+		f.ids = append(f.ids, key)
+		f.listed[key] = true
+		if len(f.Sample) < sampleMax {
 			f.Sample = append(f.Sample, string(key))
 		}
 	}
@@ -111,7 +114,8 @@ func (f *file) reject(id source.ID) {
 	if f.byAddress && id.Text != "" && !errors.Is(id.Bad, source.ErrHeader) {
 		f.mistyped = true
 	}
-	if f.Bad++; len(f.BadRows) < badRowsMax {
+	f.Bad++
+	if len(f.BadRows) < badRowsMax {
 		f.BadRows = append(f.BadRows, BadRow{Row: id.Row, Value: audience.ClipWord(id.Text), Problem: id.Bad.Error()})
 	}
 }
@@ -123,7 +127,9 @@ func (f *file) countKnown(ctx context.Context, nc *nats.Conn) {
 		f.warn(fmt.Sprintf("cannot tell how many IDs are known %s: %v", f.Members(), err))
 		return
 	}
-	f.Checked, f.Known, f.Unknown = count.Checked, count.Known, count.Unknown[:min(len(count.Unknown), sampleMax)]
+	f.Checked = count.Checked
+	f.Known = count.Known
+	f.Unknown = count.Unknown[:min(len(count.Unknown), sampleMax)]
 	if !f.MostlyUnknown() {
 		return
 	}

@@ -163,7 +163,8 @@ func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Pla
 		err = s.Audited(ctx, actor, entry, func() error {
 			err := s.store(ctx, actor, plan)
 			entry.Revision = plan.entry(r).Revision // a load may have taken the planned one
-			if entry.Items = plan.Changes(); err == nil && len(entry.Items) == 0 {
+			entry.Items = plan.Changes()
+			if err == nil && len(entry.Items) == 0 {
 				return ErrUnchanged
 			}
 			return err
@@ -282,7 +283,9 @@ func (s *Service) dateResources(ctx context.Context, actor Actor, plan *Plan) (e
 		if w.item.Change != Added {
 			continue
 		}
-		if w.next.Created, w.next.Start = now, pending.start(&w.next.Resource); !w.next.Start.IsZero() {
+		w.next.Created = now
+		w.next.Start = pending.start(&w.next.Resource)
+		if !w.next.Start.IsZero() {
 			plan.Joined = append(plan.Joined, w.item.Ref())
 		}
 	}

@@ -47,7 +47,9 @@ func (ks Kinds) ParseChange(sources map[string][]byte) (*Documents, error) {
 		return nil, err
 	}
 	for _, f := range files {
-		file, definitions, resources := f.name, f.definitions, f.resources
+		file := f.name
+		definitions := f.definitions
+		resources := f.resources
 		if f.wrong != nil {
 			wrong = append(wrong, f.wrong...)
 			continue

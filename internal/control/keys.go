@@ -142,7 +142,8 @@ func (s *Service) keysNamed(ctx context.Context, name string) ([]bus.WriteKey, e
 	if err != nil {
 		return nil, err
 	}
-	if all = slices.DeleteFunc(all, func(key bus.WriteKey) bool { return key.Name != name }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(key bus.WriteKey) bool { return key.Name != name })
+	if len(all) == 0 {
 		return nil, bus.ErrNoKey
 	}
 	return all, nil

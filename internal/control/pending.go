@@ -119,7 +119,10 @@ func WithDependents(definitions []*audience.Definition, keys ...membership.Audie
 // start returns the [Resource.Start] of a resource that is added now.
 func (p *Pending) start(r *Resource) time.Time {
 	concerned := slices.ContainsFunc(r.Audiences, func(key membership.AudienceKey) bool { return p.Affected[key] })
-	if concerned || len(r.Audiences) == 0 && len(p.Affected) > 0 {
+	if len(r.Audiences) == 0 { // it reads all of them
+		concerned = len(p.Affected) > 0
+	}
+	if concerned {
 		return p.Since.UTC()
 	}
 	return time.Time{}
@@ -170,7 +173,8 @@ func (s *Service) reportedRevisions(ctx context.Context) map[int]uint64 {
 		return revisions
 	}
 	for _, p := range status.Partitions {
-		if revisions[p.Partition] = p.Revision; p.Applying > 0 {
+		revisions[p.Partition] = p.Revision
+		if p.Applying > 0 {
 			revisions[p.Partition] = p.Applying - 1
 		}
 	}

@@ -91,7 +91,9 @@ func (p *Plan) DeletedCampaigns() (names []string) {
 func (l *Launched) include(r *Resource) bool {
 	loadsSpared := slices.ContainsFunc(l.models, func(key membership.AudienceKey) bool { return slices.Contains(r.Needs, key) })
 	return loadsSpared || slices.ContainsFunc(l.Campaigns, func(c Resource) bool {
-		return r.Kind == c.Kind && r.Name == c.Name || r.Kind == KindChannel && r.Name == c.Channel
+		isCampaign := r.Kind == c.Kind && r.Name == c.Name
+		isItsChannel := r.Kind == KindChannel && r.Name == c.Channel
+		return isCampaign || isItsChannel
 	})
 }
 

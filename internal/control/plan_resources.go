@@ -24,7 +24,8 @@ type resourceWrite struct {
 // expects reports whether a record with that revision is still the one that the plan read. A deleted
 // resource's record may have been retired since.
 func (w *resourceWrite) expects(revision uint64) bool {
-	return revision == w.revision || revision == 0 && w.item.Change == Added
+	retired := revision == 0 && w.item.Change == Added
+	return revision == w.revision || retired
 }
 
 // planResources adds the resources to a plan whose Definitions still list all unchanged ones.
@@ -139,7 +140,8 @@ func (s *Service) planOthers(ctx context.Context, r *Request, plan *Plan, kind s
 	named, total := map[string]bool{}, 0
 	for _, item := range plan.Resources {
 		if item.Kind == kind {
-			if named[item.Name] = true; item.Change != Removed {
+			named[item.Name] = true
+			if item.Change != Removed {
 				total++
 			}
 		}
@@ -218,16 +220,20 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	}
 	next.Kind, next.Name = ref.Kind, ref.Name
 	if doc != nil {
-		next.Spec, next.Text, next.Audiences, next.Needs = doc.Spec.JSON, doc.Text, doc.Spec.Audiences, doc.Spec.Needs
+		next.Spec = doc.Spec.JSON
+		next.Text = doc.Text
+		next.Audiences = doc.Spec.Audiences
+		next.Needs = doc.Spec.Needs
 		next.Channel = doc.Spec.Channel
 		next.Deployed = next.Channel != "" && (old.Deployed || r.Prune)
 	}
-	direct := old.exists() && old.Channel == "" || doc != nil && next.Channel == ""
+	wasDirect := old.exists() && old.Channel == ""
+	isDirect := doc != nil && next.Channel == ""
 	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
 	plan.Resources = append(plan.Resources, item)
 	if change != Unchanged || next.Text != old.Text || next.Deployed != old.Deployed {
 		plan.writes = append(plan.writes, resourceWrite{
-			item: item, before: &old.Resource, next: next, revision: revision, admin: kind.Admin && direct,
+			item: item, before: &old.Resource, next: next, revision: revision, admin: kind.Admin && (wasDirect || isDirect),
 		})
 	}
 	return nil

@@ -83,7 +83,9 @@ func (e Edit) narrows() bool { return e.Before.audience() == "" && e.After.audie
 
 // reach returns the resource's [Reach] after an edit that is stored at a given time.
 func (e Edit) reach(now time.Time) *Reach {
-	before, from, to := e.Before, e.Before.audience(), e.After.audience()
+	before := e.Before
+	from := e.Before.audience()
+	to := e.After.audience()
 	switch {
 	case from == to:
 		return before.Reach

@@ -53,7 +53,10 @@ func (s *Service) bindRules(ctx context.Context, plan *Plan, earlier Pending) er
 			starts = edit.widens() || !edit.KeepsPosition()
 			r.Rule = edit.ruleAfter()
 		}
-		changes := func(key membership.AudienceKey) bool { return planned[key] || starts && earlier.Affected[key] }
+		changes := func(key membership.AudienceKey) bool {
+			awaitsEarlierPlan := starts && earlier.Affected[key]
+			return planned[key] || awaitsEarlierPlan
+		}
 		switch {
 		case len(planned)+len(earlier.Affected) == 0:
 		case len(r.Audiences) == 0: // it reads all of them

@@ -75,7 +75,9 @@ func (p *PolicyReader) refresh(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		next.Closed = next.Closed || strict && revision > 0
+		if strict && revision > 0 {
+			next.Closed = true
+		}
 		if kind == accountKind {
 			next.accountsRevision = revision
 		}

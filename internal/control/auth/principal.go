@@ -39,8 +39,11 @@ func ParseScope(name string) (Scope, error) {
 
 // Includes reports whether s permits a route that requires the given scope.
 func (s Scope) Includes(required Scope) bool {
+	if required == Public {
+		return true
+	}
 	rank := slices.Index(Scopes(), required)
-	return required == Public || rank >= 0 && slices.Index(Scopes(), s) >= rank
+	return rank >= 0 && slices.Index(Scopes(), s) >= rank
 }
 
 // Kind says how a caller was authenticated.

@@ -92,7 +92,9 @@ func (r *editReview) loss(e *audience.Edit) string {
 	if err != nil {
 		return unknownLoss
 	}
-	before, drafted, after := r.stored.compile(stored), r.drafts.compile(draft), r.drafts.compile(edited)
+	before := r.stored.compile(stored)
+	drafted := r.drafts.compile(draft)
+	after := r.drafts.compile(edited)
 	if before == nil || drafted == nil || after == nil {
 		return unknownLoss
 	}

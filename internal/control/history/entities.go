@@ -35,10 +35,8 @@ func copyingAfter(before map[string]copying, set *rules.RuleSet, at int64) map[s
 				now.Events[name] = min(since, cmp.Or(now.Events[name], since))
 			}
 		}
-		if now.Groups = old.Groups; !e.Groups {
-			now.Groups = 0
-		} else if old.Groups == 0 {
-			now.Groups = at
+		if e.Groups {
+			now.Groups = cmp.Or(old.Groups, at)
 		}
 		all[e.Name] = now
 	}
@@ -93,7 +91,9 @@ func (h *History) limitToCopies() {
 // instant. Their imported history no longer ends there.
 func (c *coverage) restart(selector string, since int64) {
 	before := *c
-	c.Live, c.Earlier, c.Imported = max(c.Live, since), maps.Clone(c.Earlier), maps.Clone(c.Imported)
+	c.Live = max(c.Live, since)
+	c.Earlier = maps.Clone(c.Earlier)
+	c.Imported = maps.Clone(c.Imported)
 	maps.DeleteFunc(c.Earlier, func(events string, _ int64) bool { return audience.NameCovers(events, selector) })
 	maps.DeleteFunc(c.Imported, func(events string, _ int64) bool { return c.live(events) > before.live(events) })
 }

@@ -142,10 +142,13 @@ func (c *Client) verify(ctx context.Context, provider *oidc.Provider, token *oau
 // sign-in only if the role depends on the response.
 func (c *Client) addUserInfo(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, user claims) error {
 	lacksEmail := user.text("email") == ""
-	required := count(c.cfg.Groups) > 0 && user.find(c.cfg.GroupsClaim) == nil ||
-		count(c.cfg.Emails) > 0 && (lacksEmail || user["email_verified"] == nil)
-	wanted := lacksEmail || c.cfg.GroupsClaim == "email" && user["email_verified"] == nil
-	if !required && !wanted || provider.UserInfoEndpoint() == "" {
+	lacksVerification := user["email_verified"] == nil
+	roleNeedsGroups := count(c.cfg.Groups) > 0 && user.find(c.cfg.GroupsClaim) == nil
+	roleNeedsEmail := count(c.cfg.Emails) > 0 && (lacksEmail || lacksVerification)
+	groupNeedsVerification := c.cfg.GroupsClaim == "email" && lacksVerification
+	required := roleNeedsGroups || roleNeedsEmail
+	wanted := required || lacksEmail || groupNeedsVerification
+	if !wanted || provider.UserInfoEndpoint() == "" {
 		return nil
 	}
 	var more claims

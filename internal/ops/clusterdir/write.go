@@ -75,7 +75,9 @@ func (w *writer) complete(f folder, files []file) error {
 }
 
 func (w *writer) completeCertificates(f folder) error {
-	ca, cert, key := filepath.Join(f.path, caFile), filepath.Join(f.path, certFile), filepath.Join(f.path, keyFile)
+	ca := filepath.Join(f.path, caFile)
+	cert := filepath.Join(f.path, certFile)
+	key := filepath.Join(f.path, keyFile)
 	if !w.has(ca) {
 		if err := w.create(file{ca, w.issuer.pem, public}); err != nil {
 			return err

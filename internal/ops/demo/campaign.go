@@ -60,7 +60,8 @@ func (c *campaign) visit(ctx context.Context, key usher.UserKey, item product, r
 		return
 	}
 	reminded := c.reminded.CompareAndDelete(key, true)
-	if reluctance < ordersAnyway || reminded && reluctance < ordersReminded {
+	persuaded := reminded && reluctance < ordersReminded
+	if reluctance < ordersAnyway || persuaded {
 		track("Order Completed", map[string]any{"total": item.price, "currency": "EUR"})
 	}
 }

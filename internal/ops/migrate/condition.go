@@ -12,7 +12,8 @@ import (
 
 // find returns the condition with an old ID, which must be of kind T.
 func find[T audience.Condition](u *user, id uint64) (c *condition, typed T, err error) {
-	if c = u.revision.conditions[id]; c != nil {
+	c = u.revision.conditions[id]
+	if c != nil {
 		if typed, ok := c.Condition.(T); ok {
 			return c, typed, nil
 		}

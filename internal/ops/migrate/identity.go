@@ -166,7 +166,8 @@ func normalOperators(c object, steps map[string]int) object {
 			operand = object{"ref": fmt.Sprintf("#%d.%s", steps[step], path)}
 		case single[op] != "":
 			values := distinct(asList(operand))
-			if operand = values; len(values) == 1 {
+			operand = values
+			if len(values) == 1 {
 				op, operand = single[op], values[0]
 			}
 		case isText && (op == "before" || op == "after"):

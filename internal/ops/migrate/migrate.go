@@ -140,7 +140,9 @@ func (m *migration) run(ctx context.Context) error {
 
 func (m *migration) readInstallation(ctx context.Context) error {
 	found, err := m.getJSON(ctx, subject.BucketInstallation, "installation", &m.installation)
-	if errors.Is(err, jetstream.ErrStreamNotFound) || err == nil && !found {
+	noBucket := errors.Is(err, jetstream.ErrStreamNotFound)
+	noRecord := err == nil && !found
+	if noBucket || noRecord {
 		return fmt.Errorf("%w: it holds no installation", ErrSource)
 	}
 	if err != nil {
@@ -168,8 +170,11 @@ func (m *migration) convertCheckpoint(ctx context.Context, p int) error {
 	}
 	record := map[string]json.RawMessage{"format": json.RawMessage("1")}
 	found, err := m.getJSON(ctx, subject.BucketCheckpoints, strconv.Itoa(p), &record)
-	if err != nil || !found && state.Last == 0 {
+	if err != nil {
 		return err
+	}
+	if !found && state.Last == 0 {
+		return nil
 	}
 	var at struct{ Seq, Revision uint64 }
 	if _, err := m.getJSON(ctx, subject.BucketCheckpoints, strconv.Itoa(p), &at); err != nil {

@@ -164,7 +164,9 @@ func (m *migration) convertRevision(ctx context.Context, r *revision, documents 
 		return nil
 	}
 	m.report.add(Finding{Kind: Lost, Code: "version_times", Message: "`usher history` dates revisions with a rewritten definition to this migration"}, "")
-	r.manifest.Audiences, r.manifest.Digest, r.manifest.Parts = entries, manifestDigest(entries), nil
+	r.manifest.Audiences = entries
+	r.manifest.Digest = manifestDigest(entries)
+	r.manifest.Parts = nil
 	return m.putManifest(ctx, r.manifest)
 }
 

@@ -87,10 +87,12 @@ func (d *document) statefulCondition(c object) {
 }
 
 func (d *document) context(c object) {
-	if d.comparison(c["context"], c); c["exists"] == false && c["in"] == nil {
+	d.comparison(c["context"], c)
+	if c["exists"] == false && c["in"] == nil {
 		// Today every context condition is false before the user's first event.
 		inner := maps.Clone(c)
-		if delete(inner, "ci"); len(inner) == 2 {
+		delete(inner, "ci")
+		if len(inner) == 2 {
 			d.note(Rewritten, "missing_context", "context %v with exists: false becomes not: {exists: true}, which also holds before the first event", c["context"])
 			clear(c)
 			inner["exists"], c["not"] = true, inner
@@ -202,7 +204,8 @@ func (d *document) comparison(path any, c object) {
 
 // negations keeps neq, not_in and not_contains false for a missing value.
 func (d *document) negations(path any, c object) {
-	if c["neq"] == nil && c["not_in"] == nil && c["not_contains"] == nil || c["exists"] == true {
+	hasNegation := c["neq"] != nil || c["not_in"] != nil || c["not_contains"] != nil
+	if !hasNegation || c["exists"] == true {
 		return
 	}
 	if c["exists"] == false {

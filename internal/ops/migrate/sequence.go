@@ -55,7 +55,8 @@ func newSequencePlan(s *audience.Sequence) *sequencePlan {
 				p.paths = appendOnce(p.paths, w.Path)
 			}
 		}
-		if numbers[step.As] = i; step.Absent {
+		numbers[step.As] = i
+		if step.Absent {
 			p.absence = int64(step.For)
 		} else {
 			p.steps = append(p.steps, step)

@@ -84,7 +84,9 @@ func (m *migration) readSnapshots(ctx context.Context, p int) (users []*storedUs
 			return m.unreadable(membership.UserKey(encoded), err)
 		}
 		u := &storedUser{name: prefix + encoded, hadParts: msg.Header.Get(snapshotparts.Header) != ""}
-		u.key, u.idle, u.texts = membership.UserKey(key), int64(m.installation.Idle), m.texts
+		u.key = membership.UserKey(key)
+		u.idle = int64(m.installation.Idle)
+		u.texts = m.texts
 		data, err := m.wholeSnapshot(ctx, u.name, msg)
 		if err != nil {
 			return err

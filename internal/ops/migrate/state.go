@@ -154,7 +154,9 @@ func (u *user) lives() []any {
 	const day = 24 * 60 * 60 * 1000
 	out := []any{}
 	for _, l := range u.old.State.Lives {
-		life, at, entries := []any{l.Name, l.Exited, l.Turned, l.ExitAt}, u.distantPast(), l.Entries
+		life := []any{l.Name, l.Exited, l.Turned, l.ExitAt}
+		at := u.distantPast()
+		entries := l.Entries
 		switch d, ok := u.revision.stored.Definition(membership.AudienceKey(l.Name)); {
 		case !ok || d.MaxEntries == nil:
 			entries = 0
@@ -175,7 +177,9 @@ func (u *user) lives() []any {
 
 // encodeRecords lists each moment once, and the conditions by ID with indices into that list.
 func (u *user) encodeRecords() (moments []moment, records, totals []any) {
-	moments, records, totals = []moment{}, []any{}, []any{}
+	moments = []moment{}
+	records = []any{}
+	totals = []any{}
 	for _, r := range u.records {
 		for _, o := range r.occurrences {
 			moments = append(moments, o.moment)
@@ -190,7 +194,9 @@ func (u *user) encodeRecords() (moments []moment, records, totals []any) {
 			continue
 		}
 		slices.SortStableFunc(r.occurrences, func(a, b occurrence) int { return compareMoments(a.moment, b.moment) })
-		references, bits, values := []int{}, []uint64{}, []any{}
+		references := []int{}
+		bits := []uint64{}
+		values := []any{}
 		for _, o := range r.occurrences {
 			i, _ := slices.BinarySearchFunc(moments, o.moment, compareMoments)
 			references, values = append(references, 2*i), append(values, o.values...)

@@ -46,7 +46,8 @@ func (s store) get(ctx context.Context, bucket, key string) ([]byte, error) {
 		return nil, fmt.Errorf("stream %s: %w", bucketStream(bucket), err)
 	}
 	m, err := stream.GetLastMsgForSubject(ctx, bucketSubject(bucket, key))
-	if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && m.Header.Get(headerDeleted) != "" {
+	deleted := err == nil && m.Header.Get(headerDeleted) != ""
+	if deleted || errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
 	}
 	if err != nil {

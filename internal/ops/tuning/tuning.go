@@ -109,7 +109,9 @@ type Tuner struct {
 // GOMAXPROCS, GOMEMLIMIT and GOGC set. The caller must call [Tuner.Restore].
 func Start(log *slog.Logger, getenv func(string) string) *Tuner {
 	t := &Tuner{log: log, machine: node.MachineName(), cpus: runtime.NumCPU(), nodes: 1}
-	t.before.cores, t.before.memory, t.before.percent = runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), -1
+	t.before.cores = runtime.GOMAXPROCS(0)
+	t.before.memory = debug.SetMemoryLimit(-1)
+	t.before.percent = -1
 	if getenv("GOMAXPROCS") == "" {
 		t.cores = t.before.cores
 	}
@@ -152,7 +154,8 @@ func (t *Tuner) Share(peers []cluster.Peer) {
 	} else {
 		t.more = 0
 	}
-	if t.machine == "" || nodes == 0 || nodes == t.nodes || t.more > 0 && t.more < shareAfter {
+	tooSoonToShrink := t.more > 0 && t.more < shareAfter
+	if t.machine == "" || nodes == 0 || nodes == t.nodes || tooSoonToShrink {
 		return
 	}
 	t.nodes, t.more = nodes, 0
@@ -215,7 +218,8 @@ func (t *Tuner) inBackground(collect func()) {
 // runtimeMetric returns a metric of the runtime, or 0 if it has none of that name.
 func runtimeMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
-	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
+	metrics.Read(sample)
+	if sample[0].Value.Kind() != metrics.KindUint64 {
 		return 0
 	}
 	return sample[0].Value.Uint64()

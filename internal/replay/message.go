@@ -51,7 +51,10 @@ func (m *Message) Transfer() *rules.Transfer {
 // Response returns the head of a transfer that responds to a link, with or without a history, or nil.
 func (m *Message) Response() *rules.Transfer {
 	t := m.Transfer()
-	if t == nil || m.Recalled > 0 || t.Kind != rules.HistoryTransfer && t.Kind != rules.ResponseTransfer {
+	if t == nil || m.Recalled > 0 {
+		return nil
+	}
+	if t.Kind != rules.HistoryTransfer && t.Kind != rules.ResponseTransfer {
 		return nil
 	}
 	return t

@@ -116,7 +116,9 @@ func (s *Shared) NewPlayer(set *rules.RuleSet, config session.Config, part dryru
 
 // Older reports whether a user may have a message before a horizon. Their trail is complete from the sequence since.
 func Older(since uint64, trail []uint64, h rules.Horizon) bool {
-	return h.Seq > 1 && (since > 0 || len(trail) > 0 && trail[0] < h.Seq)
+	incomplete := since > 0
+	beginsEarlier := len(trail) > 0 && trail[0] < h.Seq
+	return h.Seq > 1 && (incomplete || beginsEarlier)
 }
 
 // Seed starts a user who is [Older] than the horizon from the baseline of their stored state.

@@ -89,7 +89,8 @@ func related(key membership.UserKey, links [][2]membership.UserKey) map[membersh
 		grown = false
 		for _, l := range links {
 			if own[l[0]] != own[l[1]] {
-				own[l[0]], own[l[1]], grown = true, true, true
+				own[l[0]], own[l[1]] = true, true
+				grown = true
 			}
 		}
 	}

@@ -92,7 +92,9 @@ func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) 
 
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	var all []membership.Published
-	l.Messages, l.Rejected, l.Users = 0, 0, 0
+	l.Messages = 0
+	l.Rejected = 0
+	l.Users = 0
 	l.reading = l.set.SecondReading(l.Checked)
 	l.reading.LinkCalls(l.installation.Settings.LinkCalls)
 	l.complete = make([]bool, l.installation.Settings.Partitions)

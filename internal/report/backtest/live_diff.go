@@ -106,7 +106,9 @@ func (l *Live) Compare(ctx context.Context, simulated []membership.Published) (D
 		return Diff{}, err
 	}
 	d := differences(stored, kept, l.complete)
-	d.Both, d.Omitted, d.Uncounted = len(kept)-len(d.OnlySimulated), len(simulated)-len(kept), d.Uncounted || slices.Contains(l.complete, false)
+	d.Both = len(kept) - len(d.OnlySimulated)
+	d.Omitted = len(simulated) - len(kept)
+	d.Uncounted = d.Uncounted || slices.Contains(l.complete, false)
 	unknown := func(t membership.Published) bool { return !l.replay.Knows(t.Audience, t.Key, t.Position.At) }
 	differing := len(d.OnlyLive) + len(d.OnlySimulated)
 	d.OnlyLive = slices.DeleteFunc(d.OnlyLive, unknown)

@@ -150,7 +150,9 @@ const batchMax = 1024
 
 // read reads the next lines, and reuses the batch's memory.
 func (b *batch) read(from *source.Log) {
-	b.buffer, b.lines, b.err = b.buffer[:0], b.lines[:0], nil
+	b.buffer = b.buffer[:0]
+	b.lines = b.lines[:0]
+	b.err = nil
 	defer func() { b.text = string(b.buffer) }()
 	for len(b.lines) < batchMax {
 		line, err := from.Next()
@@ -259,7 +261,10 @@ func (p *parallelRun) write(out io.Writer, last membership.Position) (n int) {
 		n++
 	}
 	for _, q := range p.shards {
-		q.lines, q.text, q.outputs, q.bad = q.lines[:0], q.text[:0], q.outputs[:0], q.bad[:0]
+		q.lines = q.lines[:0]
+		q.text = q.text[:0]
+		q.outputs = q.outputs[:0]
+		q.bad = q.bad[:0]
 	}
 	return n
 }

@@ -158,7 +158,8 @@ func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 	if err != nil {
 		return nil, err
 	}
-	if d.Measured() || d.Scope == "" && slices.ContainsFunc(p.users, user.mayHaveSignedIn) {
+	mayHaveUnrecordedMerges := d.Scope == "" && slices.ContainsFunc(p.users, user.mayHaveSignedIn)
+	if d.Measured() || mayHaveUnrecordedMerges {
 		all, err := measure.Collect(ctx, conn, d, p.precedes, progress)
 		if err == nil {
 			err = all.Exclude(ctx, conn, excluded)
@@ -240,7 +241,8 @@ func (r *Report) addStages(ctx context.Context, destinations *destination.Servic
 // inWindow reports whether an entry's delivery can affect the user's measured conversion. A mirror's copy
 // of a membership lasts, so it may precede the enrollment.
 func (r *Report) inWindow(u user, e destination.Entry, o destination.EntryOutcome) bool {
-	if !u.enrolled || r.Mode == preset.Trigger && e.At < u.enrolledAt {
+	triggeredBeforeEnrollment := r.Mode == preset.Trigger && e.At < u.enrolledAt
+	if !u.enrolled || triggeredBeforeEnrollment {
 		return false
 	}
 	earliest := max(e.At, o.Settled)
@@ -272,7 +274,8 @@ func (s *Stages) count(p *population, users []int32, results []result, others in
 		}
 		switch r.stage {
 		case delivered:
-			if s.Delivered++; p.users[u].converted {
+			s.Delivered++
+			if p.users[u].converted {
 				s.Converted++
 			}
 		case pending:

@@ -196,7 +196,8 @@ func (p *population) enroll(all enrollments, r *Report) {
 		if e.HeldOut {
 			users, converted = &r.HeldOut, &r.ConvertedHeldOut
 		}
-		if *users += n; e.Converted {
+		*users += n
+		if e.Converted {
 			*converted += n
 		}
 	}
@@ -206,7 +207,9 @@ func (p *population) enroll(all enrollments, r *Report) {
 		case p.users[i].enrolled:
 			count(e, -1)
 		default:
-			p.users[i].enrolled, p.users[i].heldOut, p.users[i].converted = true, e.HeldOut, e.Converted
+			p.users[i].enrolled = true
+			p.users[i].heldOut = e.HeldOut
+			p.users[i].converted = e.Converted
 			p.users[i].enrolledAt = e.At
 		}
 	}

@@ -134,7 +134,9 @@ func (t *tally) arm() Arm {
 	arm := Arm{Enrolled: t.enrolled, Closed: t.revenue.n, Converted: t.converted, Revenue: t.revenue.total}
 	if arm.Closed > 0 {
 		rate := t.rate()
-		arm.Rate, arm.RateLow, arm.RateHigh = rate.Estimate, rate.Low, rate.High
+		arm.Rate = rate.Estimate
+		arm.RateLow = rate.Low
+		arm.RateHigh = rate.High
 		arm.RevenuePerPerson = arm.Revenue / float64(arm.Closed)
 	}
 	return arm
@@ -170,7 +172,8 @@ func newReport(d *audience.Definition, enrollments []rules.Enrollment, asOf time
 		if r.Goal == nil || e.At+r.Goal.Within > asOf.UnixMilli() {
 			continue // counting early converters alone would raise the rate
 		}
-		if t.revenue.add(e.Revenue); e.Converted {
+		t.revenue.add(e.Revenue)
+		if e.Converted {
 			t.converted++
 		}
 	}

@@ -22,7 +22,8 @@ func goalLabel(m *audience.Match) string {
 
 // sentence states the result without statistical terms.
 func (r *Report) sentence() string {
-	t, h, d := &r.Treated, &r.HeldOut, r.RateDifference
+	t, h := &r.Treated, &r.HeldOut
+	d := r.RateDifference
 	switch r.Verdict {
 	case NoGoal:
 		return fmt.Sprintf("So far %d treated and %d held-out users are enrolled, but the audience has no goal to compare them by.", t.Enrolled, h.Enrolled)
@@ -47,9 +48,11 @@ func (r *Report) sentence() string {
 
 // reach says how many treated users the campaign reached, as far as that is known.
 func (r *Report) reach() string {
-	how, reached, missed := "with an entry that a trigger would send (deliveries are unknown)", r.Reached, r.Unreached
+	how := "with an entry that a trigger would send (deliveries are unknown)"
+	reached, missed := r.Reached, r.Unreached
 	if d := r.Delivery; d != nil {
-		how, reached, missed = "reached by a "+d.Mode+"'s delivery", d.Delivered, d.Missed
+		how = "reached by a " + d.Mode + "'s delivery"
+		reached, missed = d.Delivered, d.Missed
 	}
 	line := fmt.Sprintf("treated users %s: %d of %d", how, reached, r.Treated.Enrolled)
 	if rest := r.Treated.Enrolled - reached - missed; rest > 0 {

@@ -33,7 +33,12 @@ func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, days 
 		a.add(Point{h.Hour, t.size, t.hour})
 	}
 	out := a.history(h.Since, max(now.UnixMilli(), a.Through), min(int64(days)*day, keptFor))
-	out.Audience, out.Partial = key, t == nil && h.Overflow || t != nil && t.partial
+	out.Audience = key
+	if t != nil {
+		out.Partial = t.partial
+	} else {
+		out.Partial = h.Overflow
+	}
 	return out, nil
 }
 

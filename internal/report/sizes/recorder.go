@@ -77,7 +77,8 @@ func (r *Recorder) Run(ctx context.Context) {
 				r.Logger.Warn("size history is delayed", "err", err)
 			}
 			failing = err != nil
-			if pause = max(pause, time.Duration(size)*time.Second/writeRate, compareShare*r.took); more {
+			pause = max(pause, time.Duration(size)*time.Second/writeRate, compareShare*r.took)
+			if more {
 				pause = 0
 			}
 		}
@@ -117,7 +118,9 @@ func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
 
 // advance counts the transitions after the head's position and, having caught up, updates the sizes.
 func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) {
-	now, room, from := r.now(), h.room(), h.Seq
+	now := r.now()
+	room := h.room()
+	from := h.Seq
 	if more, err := r.catchUp(ctx, h, &room); more || err != nil {
 		return more, err
 	}
@@ -270,7 +273,8 @@ func (h *head) count(m bus.Stored, room *int) bool {
 		t.size++
 	} else {
 		t.size -= min(t.size, 1)
-		if move = (Moves{Exited: 1}); cause.ByTime() {
+		move = Moves{Exited: 1}
+		if cause.ByTime() {
 			move.Timed = 1
 		}
 	}

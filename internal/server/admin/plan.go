@@ -168,7 +168,9 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	if err != nil {
 		plan.HistoryError = err.Error()
 	}
-	plan.Incomplete, plan.DiscardsImports, plan.DiscardsHistory = past.Gaps, past.Losses, past.Discards
+	plan.Incomplete = past.Gaps
+	plan.DiscardsImports = past.Losses
+	plan.DiscardsHistory = past.Discards
 	if r.Documents == nil {
 		return plan, ctx.Err()
 	}
@@ -210,7 +212,8 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	noteAbsences(unseen, events)
 	unseen = documents.WithoutSupplied(unseen, func(ref control.Ref) bool { return !plan.Has(ref, control.Unchanged) })
 	history.AddEditLosses(ctx, d.conn, documents.Definitions, unseen)
-	if unseen = documents.Applicable(unseen, plan.Changes(), nil); len(unseen) > 0 {
+	unseen = documents.Applicable(unseen, plan.Changes(), nil)
+	if len(unseen) > 0 {
 		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, Warnings(documents.Sorted(unseen))...), events
 	}
 }
@@ -238,8 +241,12 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 	plan.Triggers, plan.Timing = review.Triggers, review.Timing
 	changed, changes := plan.Definitions(), plan.Changes()
 	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
-		return !a.Required || !slices.Contains(changed, a.Audience) &&
-			!slices.ContainsFunc(changes, func(item control.Item) bool { return item.Kind == catalog.Kind && item.Name == a.Destination })
+		audienceChanges := slices.Contains(changed, a.Audience)
+		destinationChanges := slices.ContainsFunc(changes, func(item control.Item) bool {
+			return item.Kind == catalog.Kind && item.Name == a.Destination
+		})
+		affected := audienceChanges || destinationChanges
+		return !a.Required || !affected
 	})
 	var counted []membership.AudienceKey
 	for _, a := range plan.Addresses {

@@ -215,7 +215,8 @@ func (r *Remote) Preview(ctx context.Context, draft node.Draft, progress func(*r
 			return err
 		}
 		progress(all)
-		if poll.Done = all.Done; all.Done == all.Of {
+		poll.Done = all.Done
+		if all.Done == all.Of {
 			return nil
 		}
 	}

@@ -210,13 +210,21 @@ func Named(r *http.Request) bool {
 		host = name
 	}
 	host = strings.Trim(host, "[]")
+	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
+		return true
+	}
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || strings.HasSuffix(host, ".localhost") || err == nil && ip.Unmap().IsLoopback()
+	return err == nil && ip.Unmap().IsLoopback()
 }
 
 // confidential reports whether a password may be sent with a request: over HTTPS, or
 // directly to a local name, which includes tunnels and a container's published port.
-func confidential(r *http.Request) bool { return encrypted(r) || Named(r) && !auth.Forwarded(r) }
+func confidential(r *http.Request) bool {
+	if encrypted(r) {
+		return true
+	}
+	return Named(r) && !auth.Forwarded(r)
+}
 
 // encrypted reports whether the browser uses HTTPS, to this node or to a proxy in front of it.
 func encrypted(r *http.Request) bool {
@@ -226,5 +234,6 @@ func encrypted(r *http.Request) bool {
 // isCrossOrigin reports whether a page of another site sent the request, according to the browser's headers.
 func isCrossOrigin(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
-	return site != "" && site != "same-origin" && site != "none" || http.NewCrossOriginProtection().Check(r) != nil
+	fromOtherOrigin := site != "" && site != "same-origin" && site != "none"
+	return fromOtherOrigin || http.NewCrossOriginProtection().Check(r) != nil
 }

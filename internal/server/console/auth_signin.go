@@ -96,7 +96,11 @@ func (con *Console) currentUser(w http.ResponseWriter, r *http.Request, policy a
 	var refusal *api.Error
 	switch {
 	case err == nil:
-		u.In, u.Name, u.Scope, u.Editor, u.Token = true, c.Name, c.Scope, c.Scope.Includes(auth.Edit), c.csrf
+		u.In = true
+		u.Name = c.Name
+		u.Scope = c.Scope
+		u.Editor = c.Scope.Includes(auth.Edit)
+		u.Token = c.csrf
 	case !errors.As(err, &refusal) || refusal.Status != http.StatusUnauthorized:
 		return err
 	}

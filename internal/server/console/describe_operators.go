@@ -87,7 +87,8 @@ func describeDuration(d audience.Millis) string {
 		name string
 	}{{86_400_000, "day"}, {3_600_000, "hour"}, {60_000, "minute"}, {1000, "second"}, {1, "millisecond"}} {
 		n := d / u.ms
-		if d %= u.ms; n == 1 {
+		d %= u.ms
+		if n == 1 {
 			words = append(words, "1 "+u.name)
 		} else if n > 0 {
 			words = append(words, fmt.Sprintf("%d %ss", n, u.name))

@@ -60,7 +60,9 @@ func (con *Console) stored(ctx context.Context, key membership.AudienceKey) (rev
 	}
 	written, kept, err := definitions.Written(ctx, all[at])
 	if err == nil && kept {
-		found.YAML, found.By, found.At = written.Text, written.By, &written.At
+		found.YAML = written.Text
+		found.By = written.By
+		found.At = &written.At
 	} else if err == nil {
 		found.YAML, err = all[at].YAML()
 	}

@@ -167,7 +167,9 @@ func (mon *monitor) watched() bool {
 func (mon *monitor) poll(ctx context.Context) (took time.Duration) {
 	mon.mu.Lock()
 	if mon.stale {
-		mon.stale, mon.sizes, mon.curvesAt = false, nil, 0
+		mon.stale = false
+		mon.sizes = nil
+		mon.curvesAt = 0
 	}
 	mon.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)

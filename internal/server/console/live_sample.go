@@ -70,7 +70,8 @@ func (s *sampler) onTransition(m *nats.Msg) {
 		s.last = one
 		s.all++
 	}
-	if s.read++; s.read > readMax {
+	s.read++
+	if s.read > readMax {
 		return
 	}
 	var t usher.Transition
@@ -103,7 +104,10 @@ func (s *sampler) take() (sample, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := sample{Shown: s.activities[max(0, len(s.activities)-shownMax):], All: max(s.all, len(s.activities)), Ms: sampleEvery.Milliseconds()}
-	s.last, s.all, s.read, s.activities = "", 0, 0, nil
+	s.last = ""
+	s.all = 0
+	s.read = 0
+	s.activities = nil
 	return out, len(out.Shown) > 0
 }
 

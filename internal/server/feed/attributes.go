@@ -83,8 +83,10 @@ type version struct {
 }
 
 func (v version) follows(s *snapshot) bool {
-	order := v.position.Compare(s.position)
-	return order > 0 || order == 0 && v.at.After(s.At)
+	if order := v.position.Compare(s.position); order != 0 {
+		return order > 0
+	}
+	return v.at.After(s.At)
 }
 
 // polling is the state of a stream's attribute polls. The hub's lock protects it.
@@ -280,7 +282,11 @@ type attributesEvent struct {
 // their definitions change or updates may have been missed.
 func (s *stream) followAttributes(h *hub, missed bool) error {
 	public := s.visible.Attributes
-	if public == nil || s.followed != nil && !missed && maps.Equal(public, s.followed) {
+	if public == nil {
+		return nil
+	}
+	upToDate := s.followed != nil && !missed && maps.Equal(public, s.followed)
+	if upToDate {
 		return nil
 	}
 	backoff := pollEvery

@@ -29,5 +29,11 @@ func isClosed(c net.Conn) bool {
 		n, err = syscall.Read(int(fd), ignored[:])
 		return true
 	})
-	return ended != nil || n == 0 && err == nil || err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
+	if ended != nil {
+		return true
+	}
+	if err != nil {
+		return !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
+	}
+	return n == 0
 }

@@ -110,8 +110,10 @@ func (c *filesCheck) check(ctx context.Context, nc *nats.Conn) error {
 	if errors.Is(c.err, errOutdated) {
 		pause = recheckEvery
 	}
-	if c.checked.IsZero() || c.err != nil && time.Since(c.checked) >= pause {
-		if c.err = natsconf.Check(ctx, nc); errors.Is(c.err, natsconf.ErrOutdated) {
+	retryIsDue := c.err != nil && time.Since(c.checked) >= pause
+	if c.checked.IsZero() || retryIsDue {
+		c.err = natsconf.Check(ctx, nc)
+		if errors.Is(c.err, natsconf.ErrOutdated) {
 			c.err = errOutdated
 		}
 		c.checked = time.Now()

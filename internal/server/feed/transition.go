@@ -64,7 +64,9 @@ func (s *stream) fromRecord(r records.Record) *transition {
 	}
 	if d := r.Details; d != nil {
 		out.Stored = time.UnixMilli(d.Stored).UTC()
-		out.Live, out.Event, out.MessageID = d.Live, d.Event, d.MessageID
+		out.Live = d.Live
+		out.Event = d.Event
+		out.MessageID = d.MessageID
 		if d.ExpiresAt != 0 {
 			out.ExpiresAt = new(time.UnixMilli(d.ExpiresAt).UTC())
 		}

@@ -51,7 +51,8 @@ func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	if s.URL = "http://" + l.Addr().String(); cfg.TLS != nil {
+	s.URL = "http://" + l.Addr().String()
+	if cfg.TLS != nil {
 		s.URL = "https://" + l.Addr().String()
 	}
 	monitor := natslink.StartMonitor(conn.NATS(), cfg.Logger, natslink.Always(natslink.ReachLeader))
@@ -149,7 +150,9 @@ func (m *Mounted) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.server
-	if m.server, m.closed = nil, true; s == nil {
+	m.server = nil
+	m.closed = true
+	if s == nil {
 		return nil
 	}
 	defer s.unfollow()

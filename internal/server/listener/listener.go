@@ -37,7 +37,8 @@ type Listener struct {
 // embedded server with that many partitions. Further clients wait, so they cannot exhaust
 // the node's file descriptors. Call it before serving.
 func (l *Listener) Limit(partitions int, share float64) {
-	if l.Max = int(share * float64(embedded.ConnectionsMax(partitions))); l.Max > 0 {
+	l.Max = int(share * float64(embedded.ConnectionsMax(partitions)))
+	if l.Max > 0 {
 		l.Listener = netutil.LimitListener(l.Listener, l.Max)
 	}
 }

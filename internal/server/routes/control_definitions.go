@@ -178,7 +178,8 @@ func Findings(severity string, found audience.Diagnostics) []Finding {
 	out := make([]Finding, len(found))
 	for i := range found {
 		d := &found[i]
-		if out[i] = (Finding{severity, d.Line, d.Column, d.Message, d.Remedy, d.Nearest}); d.Note {
+		out[i] = Finding{Severity: severity, Line: d.Line, Column: d.Column, Message: d.Message, Remedy: d.Remedy, Nearest: d.Nearest}
+		if d.Note {
 			out[i].Severity = "note"
 		}
 	}

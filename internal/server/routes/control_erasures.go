@@ -50,7 +50,9 @@ func (c *call) erase(ctx context.Context, in *struct{ Body eraseRequest }) (*era
 		if err != nil {
 			return nil, err
 		}
-		if out.Owners, keys = *owners, owners.Keys; len(keys)+len(owners.Entities) == 0 {
+		out.Owners = *owners
+		keys = owners.Keys
+		if len(keys)+len(owners.Entities) == 0 {
 			return out, nil
 		}
 	}

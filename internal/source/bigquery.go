@@ -94,7 +94,8 @@ func explainBigQuery(r *response, e *apiError) {
 		} `json:"error"`
 	}
 	_ = r.decode(&body) // a proxy's error page leaves only the status
-	if e.message = body.Error.Message; len(body.Error.Errors) > 0 {
+	e.message = body.Error.Message
+	if len(body.Error.Errors) > 0 {
 		e.code = body.Error.Errors[0].Reason
 	}
 	// A rate limit has status 403, as have exhausted quotas and missing permissions.
@@ -205,7 +206,8 @@ func (j *bigQueryJob) checkFailed(ctx context.Context, refusal *apiError) {
 	if !transientJobError(refusal.code) {
 		return
 	}
-	if j.failed = strings.HasPrefix(refusal.code, "job"); !j.failed {
+	j.failed = strings.HasPrefix(refusal.code, "job")
+	if !j.failed {
 		var job struct {
 			Status struct {
 				Error *struct{} `json:"errorResult"`

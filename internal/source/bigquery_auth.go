@@ -52,7 +52,9 @@ func (b *bigQuery) tokens(transport http.RoundTripper) (func(context.Context) (s
 		return nil, err
 	}
 	var key googleKey
-	if json.Unmarshal(text, &key) != nil || key.Type != "service_account" && key.Type != "authorized_user" {
+	err = json.Unmarshal(text, &key)
+	knownType := key.Type == "service_account" || key.Type == "authorized_user"
+	if err != nil || !knownType {
 		return nil, errors.New("the key file is not JSON of type service_account or authorized_user")
 	}
 	if _, err := gojwt.ParseRSAPrivateKeyFromPEM([]byte(key.PrivateKey)); err != nil && key.Type == "service_account" {

@@ -70,7 +70,10 @@ func (c *check) inspect(t *Table, at Place, value jsontext.Value) {
 	if c.dated && !c.done {
 		c.inspectDigits(bytes.Trim(value, `"`))
 	}
-	if c.done || value[0] != '"' || len(value) <= len(`""`) || c.other && isOrdinary(value[1:len(value)-1]) {
+	if c.done || value[0] != '"' || len(value) <= len(`""`) {
+		return
+	}
+	if c.other && isOrdinary(value[1:len(value)-1]) {
 		return
 	}
 	text := string(jsonvalue.Unquoted(value))
@@ -94,7 +97,7 @@ func isOrdinary(text []byte) bool {
 		_, ok := membership.ParseDate(string(text))
 		return ok
 	}
-	digits, letters, points, spaces, colons := 0, 0, 0, 0, 0
+	var digits, letters, points, spaces, colons int
 	for _, b := range text {
 		switch {
 		case isLetter(b):
@@ -113,14 +116,16 @@ func isOrdinary(text []byte) bool {
 	}
 	first, last := text[0], text[len(text)-1]
 	if isLetter(first) {
-		return (spaces == 0 || digits == 0 && last != ' ') && !isNullMarker(string(text))
+		isPhrase := digits == 0 && last != ' '
+		return (spaces == 0 || isPhrase) && !isNullMarker(string(text))
 	}
 	const unitMax, uuidMin = 6, 32 // "months" is the longest unit, and a date without a time ends in its year
-	isStreetOrUUID := letters > unitMax && colons == 0 && (isLetter(last) || spaces == 0 && len(text) >= uuidMin)
+	mayBeUUID := spaces == 0 && len(text) >= uuidMin
+	isStreetOrUUID := letters > unitMax && colons == 0 && (isLetter(last) || mayBeUUID)
 	return first >= '0' && first <= '9' && (isStreetOrUUID || digits+min(points, 1) == len(text))
 }
 
-func isLetter(b byte) bool { return b >= 'a' && b <= 'z' || b >= 'A' && b <= 'Z' }
+func isLetter(b byte) bool { return (b >= 'a' && b <= 'z') || (b >= 'A' && b <= 'Z') }
 
 // namesDate reports whether a column is named like signup_date, createdAt or "Member Since".
 func namesDate(column string) bool {
@@ -132,7 +137,8 @@ func namesDate(column string) bool {
 // are valid numbers or codes too, so one number that is no date clears the column.
 func (c *check) inspectDigits(text []byte) {
 	switch {
-	case len(text) == 0 || text[0] > '9' || len(text) >= len(time.DateOnly) && text[4] == '-':
+	case len(text) == 0 || text[0] > '9':
+	case len(text) >= len(time.DateOnly) && text[4] == '-': // like an ISO date
 	case bareDate.Match(text):
 		if c.bare == "" && (!c.timed || !compactDate.Match(text)) {
 			c.bare = string(text)
@@ -202,7 +208,8 @@ func narrow(text string) string {
 // wideForm is localForm for full-width digits, with which even a plain number or an ISO date is only text.
 func wideForm(text string) (what, remedy string) {
 	text = narrow(text)
-	switch what, remedy = localForm(text); {
+	what, remedy = localForm(text)
+	switch {
 	case what != "":
 	case isNumber(text, false):
 		return "a number", typeNumber
@@ -260,8 +267,11 @@ func mayBeLocal(text string) bool {
 			points++
 		case isLetter(b):
 			afterDigit := i > 0 && text[i-1] <= '9' && text[i-1] >= '0'
-			return afterDigit && (b == 'e' || b == 'E' || b == 'T') || startsDateWord(text[i:]) || strings.Contains(text[:i], ":")
-		case b == '_' || b == '@' || b == '+' && i == 0 && !isSigned(text):
+			startsExponentOrTime := afterDigit && (b == 'e' || b == 'E' || b == 'T')
+			return startsExponentOrTime || startsDateWord(text[i:]) || strings.Contains(text[:i], ":")
+		case b == '_' || b == '@':
+			return false
+		case b == '+' && i == 0 && !isSigned(text): // a phone number
 			return false
 		}
 	}

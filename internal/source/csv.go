@@ -43,7 +43,8 @@ func (s *csvScanner) readLine() (string, error) {
 		}
 		line = s.long
 	}
-	if s.size += len(line); s.size > RowMax {
+	s.size += len(line)
+	if s.size > RowMax {
 		return "", fmt.Errorf("line %d: %w", s.start, ErrLong)
 	}
 	if err != nil && (len(line) == 0 || !errors.Is(err, io.EOF)) {
@@ -86,7 +87,9 @@ func (s *csvScanner) next() ([]string, error) {
 				return nil, &csv.ParseError{StartLine: s.start, Line: s.line, Column: s.size - len(tail) - 1, Err: csv.ErrQuote}
 			}
 		}
-		s.fields, rest, more = append(s.fields, field), after, found
+		s.fields = append(s.fields, field)
+		rest = after
+		more = found
 	}
 	return s.fields, nil
 }

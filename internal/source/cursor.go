@@ -138,7 +138,8 @@ func (f *cursorField) take(object []byte) (rest []byte, at Position) {
 	for name, value := range Members(object) {
 		switch {
 		case bytes.EqualFold(name, []byte(f.name)):
-			if at = ParsePosition(string(bytes.Trim(value, `"`))); f.name != cursorLabel {
+			at = ParsePosition(string(bytes.Trim(value, `"`)))
+			if f.name != cursorLabel {
 				return object, at
 			}
 		case f.name == cursorLabel:

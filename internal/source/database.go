@@ -36,8 +36,11 @@ func (t Table) DatabaseURL() (*url.URL, error) {
 		return settingsURL(t.From)
 	}
 	u, err := url.Parse(strings.TrimPrefix(t.From, "jdbc:"))
+	if err != nil || !strings.Contains(t.From, "://") {
+		return nil, errAddress
+	}
 	// An unescaped "/" or "#" in a password moves the rest of it out of the authority.
-	if err != nil || !strings.Contains(t.From, "://") || u.User == nil && strings.Contains(u.Path+u.Fragment, "@") {
+	if u.User == nil && strings.Contains(u.Path+u.Fragment, "@") {
 		return nil, errAddress
 	}
 	u.Scheme, _, _ = strings.Cut(u.Scheme, "+")

@@ -38,15 +38,17 @@ func decoded(text io.Reader, start []byte, name string) (io.Reader, error) {
 	}
 	has := func(prefix string) bool { return bytes.HasPrefix(start, []byte(prefix)) }
 	unmarked := name == "" && len(start) >= 4
+	looksLittleEndian := unmarked && start[0] != 0 && start[1] == 0 && start[3] == 0
+	looksBigEndian := unmarked && start[0] == 0 && start[1] != 0 && start[2] == 0
 	switch {
 	case has(byteOrderMark):
 		_, err = io.CopyN(io.Discard, text, int64(len(byteOrderMark)))
 		return text, err
 	case has("\xff\xfe\x00\x00") || has("\x00\x00\xfe\xff"):
 		from = utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case has("\xff\xfe") || has("\xfe\xff") || unmarked && start[0] != 0 && start[1] == 0 && start[3] == 0:
+	case has("\xff\xfe") || has("\xfe\xff") || looksLittleEndian:
 		from = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	case unmarked && start[0] == 0 && start[1] != 0 && start[2] == 0:
+	case looksBigEndian:
 		from = unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
 	}
 	if from == nil {

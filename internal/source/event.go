@@ -219,7 +219,8 @@ func (c *eventConverter) row(object []byte) (event, error) {
 
 func (c *eventConverter) columnList(names []string) string {
 	const shown = 20
-	if slices.Sort(names); len(names) > shown && !c.Offline {
+	slices.Sort(names)
+	if len(names) > shown && !c.Offline {
 		names = append(names[:shown], "...")
 	}
 	return strings.Join(names, ", ")
@@ -261,7 +262,8 @@ func (c *eventConverter) takeNamed(r *eventRow) error {
 		case isID:
 			r.from[i] = column
 		}
-		if r.fields[field] = value; column != "" && field != "messageId" { // an order's id is a property too
+		r.fields[field] = value
+		if column != "" && field != "messageId" { // an order's id is a property too
 			taken = append(taken, column)
 		}
 	}
@@ -372,7 +374,8 @@ func (r *eventRow) take(field *eventField) {
 		}
 		r.fields[field.name] = value
 		// An order's id is a property too, and so is the group of any call but a group call.
-		isProperty := plain == "id" || field.name == "groupId" && string(r.fields["type"]) != `"group"`
+		isGroupOfOtherCall := field.name == "groupId" && string(r.fields["type"]) != `"group"`
+		isProperty := plain == "id" || isGroupOfOtherCall
 		if !isProperty {
 			delete(r.columns, name)
 		}
@@ -390,7 +393,8 @@ func (r *eventRow) guess(field *eventField) (column string) {
 	if i < 0 || slices.ContainsFunc(field.guesses[i+1:], has) {
 		return ""
 	}
-	if column = r.names[field.guesses[i]]; field.name == "timestamp" && isDuration(jsonvalue.Unquoted(r.columns[column])) {
+	column = r.names[field.guesses[i]]
+	if field.name == "timestamp" && isDuration(jsonvalue.Unquoted(r.columns[column])) {
 		return ""
 	}
 	return column
@@ -431,7 +435,8 @@ func (c *eventConverter) takeRest(r *eventRow) error {
 	if column := r.names["eventproperties"]; column != "" {
 		if object := objectOf(r.columns[column]); object != nil {
 			maps.Copy(object, rest)
-			if maps.Copy(rest, object); c.spellings()["eventproperties"] == nil {
+			maps.Copy(rest, object)
+			if c.spellings()["eventproperties"] == nil {
 				delete(r.columns, column)
 			}
 		}
@@ -455,7 +460,8 @@ func (c *eventConverter) takeRest(r *eventRow) error {
 		c.supply(nested["context"], contextName("groupId"), id)
 	}
 	for name, object := range nested {
-		if delete(r.fields, name); len(object) > 0 {
+		delete(r.fields, name)
+		if len(object) > 0 {
 			r.fields[name] = encodeMembers(object)
 		}
 	}

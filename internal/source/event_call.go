@@ -122,14 +122,17 @@ func valueAt(object []byte, path string) jsontext.Value {
 // isCall reports whether a line is a Segment-spec call, and no row of a table. In a recording,
 // a doubtful line is a call, so that it is judged as it would be live.
 func (s *shape) isCall(recorded bool) bool {
-	own := s.own || s.envelope > 0 && !recorded
+	envelopeNamesAreOwn := s.envelope > 0 && !recorded
+	own := s.own || envelopeNamesAreOwn
 	switch {
 	case s.ids[0] == nil && s.ids[1] == nil:
 		return recorded && !own
 	case s.exported && s.properties == nil:
 		return false
 	case recorded:
-		return !own || s.stored || s.kind != nil && (s.properties != nil || !s.custom || string(s.kind) != `"track"`)
+		isFlatTrack := s.properties == nil && s.custom && string(s.kind) == `"track"`
+		isTypedCall := s.kind != nil && !isFlatTrack
+		return !own || s.stored || isTypedCall
 	case s.properties != nil:
 		return (s.properties[0] == '{' || s.properties[0] == 'n') && (s.kind != nil || !own)
 	}
@@ -160,7 +163,8 @@ func (c *eventConverter) line(line []byte, recorded bool) (event, error) {
 	for i, field := range idFields() {
 		e.ids[i] = eventID{field, s.ids[i]}
 	}
-	if s.text || !s.timed && (s.own || bytes.Contains(line, []byte(`At"`))) {
+	mayHaveOtherTime := !s.timed && (s.own || bytes.Contains(line, []byte(`At"`)))
+	if s.text || mayHaveOtherTime {
 		e.line, s.timed = repairCall(line, s.timed)
 	}
 	e.untimed = !s.timed && s.custom && !s.stored
@@ -182,7 +186,9 @@ func repairCall(line []byte, timed bool) (repaired []byte, hasTime bool) {
 	}
 	if !timed {
 		if at := timeOfCall(line); at != nil {
-			call["timestamp"], changed, timed = eventTime(at), true, true
+			call["timestamp"] = eventTime(at)
+			changed = true
+			timed = true
 		}
 	}
 	if !changed {
@@ -194,7 +200,8 @@ func repairCall(line []byte, timed bool) (repaired []byte, hasTime bool) {
 // timeOfCall returns the best time among the members of a call, or nil.
 func timeOfCall(line []byte) jsontext.Value {
 	r, field := eventRow{columns: objectOf(line), fields: members{}}, timeField()
-	if r.index(); r.names["receivedat"] != "" {
+	r.index()
+	if r.names["receivedat"] != "" {
 		delete(r.names, "sentat") // the sender's clock may be wrong
 	}
 	if guess := r.guess(&field); guess != "" {

@@ -31,8 +31,11 @@ func (c *eventConverter) lineItem(r *eventRow) (lineItem, error) {
 	var id, at jsontext.Value
 	if c.MessageID != "" && c.MessageID != noColumn {
 		id = r.fields["messageId"]
-	} else if id = r.first("orderid", "ordernumber", "orderno", "invoiceid", "invoicenumber", "invoiceno", "transactionid"); id != nil && c.Items == "" {
-		at = r.fields["timestamp"] // an order may be updated or shipped twice
+	} else {
+		id = r.first("orderid", "ordernumber", "orderno", "invoiceid", "invoicenumber", "invoiceno", "transactionid")
+		if id != nil && c.Items == "" {
+			at = r.fields["timestamp"] // an order may be updated or shipped twice
+		}
 	}
 	switch {
 	case id != nil:
@@ -113,7 +116,8 @@ const recentMax = 1 << 17
 
 // remember returns the value of the first recent row with a hash, and whether that is an earlier row.
 func remember[T any](recent map[uint64]T, hash uint64, value T) (first T, again bool) {
-	if first, again = recent[hash]; again {
+	first, again = recent[hash]
+	if again {
 		return first, true
 	}
 	if len(recent) == recentMax {
@@ -151,7 +155,10 @@ func (s *eventStream) checkItem(at Place, e *event) {
 	s.previous, s.previousHadID = e.identity.occurrence, e.item.hasID
 	if e.item.order != "" && !s.table.warned["items"] {
 		content, again := remember(s.orders, xxhash.Sum64String(e.item.order), e.item.content)
-		isItem = isItem || again && (content == 0 || content != e.item.content)
+		mayDiffer := content == 0 || content != e.item.content
+		if again && mayDiffer {
+			isItem = true
+		}
 	}
 	if isItem && !s.table.warned["items"] && (!s.Offline || suggestsOrder(e.line)) {
 		s.table.warnAt(at, "items", "this row and an earlier one may be line items of one order, but each row is read as an event, and only one of those with the same id counts; "+
@@ -221,7 +228,8 @@ func (o *order) shared(ofItems map[string]bool) members {
 			if other := shared[name]; other != nil && !bytes.Equal(other, value) {
 				ofItems[name] = true
 			}
-			if shared[name] = value; ofItems[name] {
+			shared[name] = value
+			if ofItems[name] {
 				delete(shared, name)
 			}
 		}
@@ -241,7 +249,8 @@ func (j *itemJoiner) eachOrder(visit func(*order) error) error {
 			}
 			o, current = &order{at: at, event: row}, slices.Clone(key)
 		}
-		if o.size += len(line); o.size <= RowMax {
+		o.size += len(line)
+		if o.size <= RowMax {
 			o.items = append(o.items, objectOf(row["properties"]))
 		}
 		return err

@@ -188,7 +188,8 @@ func (s *eventStream) checkKeys(e *event) {
 		s.hasID[i] = s.hasID[i] || id.value != nil
 		inspect(id.column, id.value)
 	}
-	if s.Entities == nil || s.isLog && !e.isRow { // a replay of calls needs no definitions
+	isReplayedCall := s.isLog && !e.isRow // a replay of calls needs no definitions
+	if s.Entities == nil || isReplayedCall {
 		return
 	}
 	for _, entity := range s.entities() {

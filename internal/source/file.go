@@ -91,10 +91,15 @@ func fileReader(t Table) (Reader, error) {
 		if _, err := linkedBucket(t); err != nil {
 			return nil, err
 		}
-	case t.From == "" || t.From != "-" && t.Format == "" && !isTableFile(t.From) && !t.isFolder() && !strings.HasSuffix(t.From, "/"):
+	case t.From == "" || !t.namesFiles():
 		return nil, fmt.Errorf("%q: %w", t, ErrSource)
 	}
 	return readFiles, nil
+}
+
+// namesFiles reports whether a source is standard input, a file of a declared or known format, or a folder.
+func (t Table) namesFiles() bool {
+	return t.From == "-" || t.Format != "" || isTableFile(t.From) || t.isFolder() || strings.HasSuffix(t.From, "/")
 }
 
 // input is one open file.
@@ -236,7 +241,7 @@ func (in *input) detect() (string, error) {
 	}
 	format := cmp.Or(in.Format, formatOf(in.name))
 	switch {
-	case format == formatParquet || format == "" && bytes.HasPrefix(start, []byte("PAR1")):
+	case format == formatParquet, format == "" && bytes.HasPrefix(start, []byte("PAR1")):
 		return formatParquet, nil
 	case bytes.HasPrefix(start, []byte("\xd0\xcf\x11\xe0")):
 		return "", errors.New("this is an .xls file or an encrypted workbook: save it as .xlsx or CSV")
@@ -252,9 +257,13 @@ func (in *input) detect() (string, error) {
 	}
 	start = bytes.TrimSpace(start)
 	switch {
-	case err != nil || format != "" && format != formatJSON && format != formatLines:
+	case err != nil:
 		return format, err
-	case isDocument(start) && (format != formatLines || start[0] == '[' && !isLine(start)):
+	case format != "" && format != formatJSON && format != formatLines:
+		return format, nil
+	case isDocument(start) && format != formatLines:
+		return formatJSON, nil
+	case isDocument(start) && start[0] == '[' && !isLine(start): // an array, although JSON Lines was expected
 		return formatJSON, nil
 	case format != "" || len(start) == 0 || start[0] == '{':
 		return formatLines, nil

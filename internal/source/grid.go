@@ -94,7 +94,8 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	if g.Layout, err = NewLayout(in.Table, g.header); err != nil {
 		return nil, err
 	}
-	if g.user = naming.Index(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
+	g.user = naming.Index(g.header, cmp.Or(in.Key, in.UserColumn))
+	if in.Key == "" && in.UserColumn == "" {
 		g.user = slices.IndexFunc(g.header, func(name string) bool { return naming.Plain(name) == "userid" })
 	}
 	for i, name := range g.header {

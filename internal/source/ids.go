@@ -56,7 +56,8 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 	export := isExport(strings.SplitN(first, ",", 3))
 	keys := t.KeyCheck()
 	deliver := func(id ID) error {
-		if id.Text = formula.Unescape(id.Text); !export {
+		id.Text = formula.Unescape(id.Text)
+		if !export {
 			id.Text = strings.TrimSpace(id.Text)
 		}
 		if id.Bad == nil {
@@ -74,7 +75,9 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 	if column == "" {
 		return readIDLines(text, deliver)
 	}
-	t.Key, t.Columns, t.Types = column, []Column{{column, "id"}}, map[string]string{column: typeText}
+	t.Key = column
+	t.Columns = []Column{{column, "id"}}
+	t.Types = map[string]string{column: typeText}
 	if l.TimeColumn != "" {
 		t.Columns = append(t.Columns, Column{l.TimeColumn, "time"})
 		t.Types[l.TimeColumn] = typeText

@@ -32,7 +32,8 @@ func isLine(start []byte) bool {
 func isDocument(start []byte) bool {
 	line, _, _ := bytes.Cut(start, []byte("\n"))
 	rest, isArray := bytes.CutPrefix(start, []byte("["))
-	return isArray && bytes.IndexAny(bytes.TrimSpace(rest), "{]") == 0 || string(bytes.TrimSpace(line)) == "{"
+	startsArrayOfObjects := isArray && bytes.IndexAny(bytes.TrimSpace(rest), "{]") == 0
+	return startsArrayOfObjects || string(bytes.TrimSpace(line)) == "{"
 }
 
 // readLines reads a file with one JSON object on each line.
@@ -90,7 +91,9 @@ func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, 
 	d := jsontext.NewDecoder(held, jsontext.AllowDuplicateNames(true)) // o.row refuses such a row alone
 	for ctx.Err() == nil {
 		held.read = 0
-		if kind := d.PeekKind(); kind == ']' || kind == '[' && d.StackDepth() == 0 {
+		kind := d.PeekKind()
+		opensOuterArray := kind == '[' && d.StackDepth() == 0
+		if opensOuterArray || kind == ']' {
 			if _, err := d.ReadToken(); err != nil {
 				return nil, err
 			}

@@ -64,7 +64,10 @@ func (t Table) KeyCheck() *KeyCheck { return &KeyCheck{t, make(map[keyFault]bool
 // Inspect checks the text of an id, unless its column has a declared type. The column is ""
 // where types cannot be declared.
 func (c *KeyCheck) Inspect(column string, id []byte) {
-	if len(id) == 0 || isOrdinary(id) && (isLetter(id[0]) || bytes.IndexByte(id, '.') < 0) {
+	if len(id) == 0 {
+		return
+	}
+	if isOrdinary(id) && (isLetter(id[0]) || bytes.IndexByte(id, '.') < 0) {
 		return
 	}
 	key := string(id)

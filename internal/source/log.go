@@ -168,7 +168,8 @@ func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder)
 		if err != nil {
 			return err
 		}
-		if growable = format == formatLines; growable && !order.Always && in.name == t.From && f.Items == "" {
+		growable = format == formatLines
+		if growable && !order.Always && in.name == t.From && f.Items == "" {
 			write = func(at Place, line []byte) error { return out.add(ctx, at.line, at, line) }
 			idle = func() error { return cmp.Or(events.advance(0), out.flush(ctx)) }
 		}
@@ -264,7 +265,8 @@ func (in *input) copyLines(ctx context.Context, each func(Row) error, idle func(
 		if !full {
 			in.at.line++
 		}
-		if cut = full; errors.Is(err, io.EOF) {
+		cut = full
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 	}

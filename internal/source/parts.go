@@ -61,7 +61,9 @@ func readParts(ctx context.Context, s store, base *input, read func(*input) erro
 			continue
 		}
 		in := *base
-		in.name, in.constants, in.unverified = part.name, partitionColumns(part.name), !marked
+		in.name = part.name
+		in.constants = partitionColumns(part.name)
+		in.unverified = !marked
 		in.at.part = part.name
 		if err := s.with(ctx, part, &in, read); err != nil {
 			return fmt.Errorf("%s: %w", part.name, err)
@@ -116,7 +118,8 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 	}
 	present := make(map[string]bool)
 	for _, part := range parts {
-		if present[part.name] = true; part.size == 0 && !marked {
+		present[part.name] = true
+		if part.size == 0 && !marked {
 			return nil, false, fmt.Errorf("%w: %s is empty, and there is no _SUCCESS file", ErrIncomplete, part.name)
 		}
 	}

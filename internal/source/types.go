@@ -77,7 +77,8 @@ func declaration(column, kind string) string {
 }
 
 func convertValue(to []byte, value jsontext.Value, kind string) ([]byte, bool) {
-	if kind == "" || value.Kind() == 'n' || value.Kind() == '0' && (kind == typeNumber || kind == typeDecimalComma) {
+	isNumberAlready := (kind == typeNumber || kind == typeDecimalComma) && value.Kind() == '0'
+	if kind == "" || value.Kind() == 'n' || isNumberAlready {
 		return append(to, value...), true
 	}
 	return convert(to, string(jsonvalue.Unquoted(value)), kind)
@@ -91,7 +92,11 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	if kind == typeEscaped {
 		text = unescape(text)
 	}
-	if text = strings.TrimSpace(text); text == "" || kind != typeTrimmed && isNullMarker(text) {
+	text = strings.TrimSpace(text)
+	if text == "" {
+		return jsonvalue.AppendNull(to), true
+	}
+	if kind != typeTrimmed && isNullMarker(text) {
 		return jsonvalue.AppendNull(to), true
 	}
 	if textlist.IsType(kind) {
@@ -170,11 +175,13 @@ func cutUnit(text string) (number, unit string) {
 	if first < 0 {
 		return text, ""
 	}
-	if unit = strings.TrimSpace(text[last+1:]); unit == "%" || isCurrency(unit) || isMeasure(unit) {
+	unit = strings.TrimSpace(text[last+1:])
+	if unit == "%" || isCurrency(unit) || isMeasure(unit) {
 		return text[:last+1], unit
 	}
 	// Without the space, USD100 is more likely a code.
-	if unit, number, _ = strings.Cut(text, " "); isCurrency(unit) {
+	unit, number, _ = strings.Cut(text, " ")
+	if isCurrency(unit) {
 		return number, unit
 	}
 	return text, ""
@@ -221,10 +228,12 @@ func parseDigits(text string, decimalComma bool) (string, bool) {
 		}
 		return -1
 	}, text), ".")
-	if whole = strings.TrimLeft(whole, "0"); whole == "" {
+	whole = strings.TrimLeft(whole, "0")
+	if whole == "" {
 		whole = "0"
 	}
-	if fraction = strings.TrimRight(fraction, "0"); fraction != "" {
+	fraction = strings.TrimRight(fraction, "0")
+	if fraction != "" {
 		whole += "." + fraction
 	}
 	if strings.ContainsAny(text, "-(") && whole != "0" {

@@ -46,7 +46,8 @@ func WarehouseOptions(u *url.URL, known ...string) (url.Values, error) {
 // ParseEndpoint returns the base URL of an API, without a trailing slash.
 func ParseEndpoint(endpoint string) (string, error) {
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Scheme != "https" && u.Scheme != "http" {
+	isHTTP := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isHTTP || u.Host == "" || u.User != nil || u.RawQuery != "" {
 		return "", errors.New("invalid endpoint: expected https://HOST")
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil

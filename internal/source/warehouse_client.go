@@ -51,7 +51,8 @@ func (e *apiError) Error() string {
 }
 
 func temporaryStatus(status int) bool {
-	return status == http.StatusTooManyRequests || status >= http.StatusInternalServerError && status != http.StatusNotImplemented
+	serverFailed := status >= http.StatusInternalServerError && status != http.StatusNotImplemented
+	return status == http.StatusTooManyRequests || serverFailed
 }
 
 // response is a complete HTTP response. Its body stays compressed, so that a failed
@@ -116,7 +117,8 @@ func (c *apiClient) call(ctx context.Context, path string, body, into any, revie
 			review(ctx, refusal)
 		}
 		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-		if err == nil || refused && !refusal.temporary || untrusted || errors.Is(err, ErrResponse) {
+		refusedPermanently := refused && !refusal.temporary
+		if err == nil || refusedPermanently || untrusted || errors.Is(err, ErrResponse) {
 			return r, err
 		}
 		if attempt == attemptsMax {
@@ -172,7 +174,8 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 		return r, nil
 	}
 	refusal := &apiError{status: received.StatusCode, temporary: temporaryStatus(received.StatusCode), retryAfter: received.Header.Get("Retry-After")}
-	if explainBigQuery(r, refusal); refusal.message == "" {
+	explainBigQuery(r, refusal)
+	if refusal.message == "" {
 		refusal.message = http.StatusText(received.StatusCode)
 	}
 	refusal.message = strings.ReplaceAll(strings.Join(strings.Fields(refusal.message), " "), token, "[token]")

@@ -129,7 +129,8 @@ func (w *workbook) relationships(part string) (map[string]relationship, error) {
 	dir, name := path.Split(part)
 	found := make(map[string]relationship)
 	return found, elements(w, dir+"_rels/"+name+".rels", "Relationship", func(r relationship) error {
-		if r.Type = path.Base(r.Type); !strings.HasPrefix(r.Target, "/") {
+		r.Type = path.Base(r.Type)
+		if !strings.HasPrefix(r.Target, "/") {
 			r.Target = path.Join(dir, r.Target)
 		}
 		found[r.ID], w.parts[r.Type] = r, r.Target
@@ -157,11 +158,13 @@ func (w *workbook) worksheets() (sheets []sheet, err error) {
 		return nil, err
 	}
 	err = elements(w, main, "workbook", func(b book) error {
-		if w.stale = b.Calculation.OnLoad; b.Properties.Date1904 {
+		w.stale = b.Calculation.OnLoad
+		if b.Properties.Date1904 {
 			w.epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
 		}
 		for _, s := range b.Sheets {
-			if s.path = targets[s.ID].Target; targets[s.ID].Type != "chartsheet" {
+			s.path = targets[s.ID].Target
+			if targets[s.ID].Type != "chartsheet" {
 				sheets = append(sheets, s)
 			}
 		}
@@ -175,7 +178,8 @@ func (w *workbook) selectSheet(sheets []sheet, name string) error {
 	found := false
 	for _, s := range sheets {
 		visible := s.State == "" || s.State == "visible"
-		if !found && (name == "" && visible || strings.EqualFold(s.Name, name)) {
+		isDefault := name == "" && visible
+		if !found && (isDefault || strings.EqualFold(s.Name, name)) {
 			w.sheet, found = s, true
 		} else if visible {
 			w.others = append(w.others, strconv.Quote(s.Name))
@@ -203,9 +207,9 @@ func (w *workbook) readStyles() error {
 	codes := map[int]string{22: "d h"}
 	for id := 14; id <= 58; id++ { // the built-in dates and times
 		switch {
-		case id >= 18 && id <= 21 || id == 45 || id == 47 || id == 32 || id == 33:
+		case id >= 18 && id <= 21, id == 32, id == 33, id == 45, id == 47:
 			codes[id] = "h"
-		case id <= 17 || id >= 27 && id <= 36 || id >= 50:
+		case id <= 17, id >= 27 && id <= 36, id >= 50:
 			codes[id] = "d"
 		}
 	}
@@ -254,7 +258,8 @@ func (in *input) openWorkbook() (*workbook, error) {
 	size := 0
 	err = elements(w, w.parts["sharedStrings"], "si", func(t richText) error {
 		text := t.String()
-		if size += len(text) + 16; size > sharedMax {
+		size += len(text) + 16
+		if size > sharedMax {
 			return errors.New("the workbook has more than 256 MB of distinct text: save it as CSV")
 		}
 		w.shared = append(w.shared, text)
@@ -270,7 +275,7 @@ func (w *workbook) fault(c cell) string {
 	case c.Type == "e":
 		return "an error value is read as missing"
 	case c.Formula == nil || c.Type == "inlineStr":
-	case c.Value == nil || *c.Value == "" && c.Type != "str":
+	case c.Value == nil, *c.Value == "" && c.Type != "str":
 		return "a formula without a stored result is read as missing; " + remedy
 	case w.stale && *c.Value == "0":
 		return "a formula is read as 0, which may be a placeholder for its result; " + remedy
@@ -345,7 +350,8 @@ func (w *workbook) row(cells []cell) (r sheetRow, err error) {
 	for _, c := range cells {
 		column := 0
 		for _, letter := range strings.TrimRight(c.Ref, "0123456789") {
-			if column = column*26 + int(letter-'A') + 1; column < 1 || column > columnsMax {
+			column = column*26 + int(letter-'A') + 1
+			if column < 1 || column > columnsMax {
 				return r, fmt.Errorf("invalid cell reference %q", c.Ref)
 			}
 		}
@@ -380,7 +386,8 @@ func (s *sheetReader) add(r sheetRow) error {
 		return nil
 	}
 	if s.grid == nil {
-		if s.first = append(s.first, r); len(s.first) < titlesMax {
+		s.first = append(s.first, r)
+		if len(s.first) < titlesMax {
 			return nil
 		}
 		return s.start()

@@ -155,7 +155,9 @@ func (c *consumer) abandon() {
 	if c.inbox != nil {
 		_ = c.inbox.Unsubscribe() // it fails only without a connection
 	}
-	c.inbox, c.next, c.pull = nil, 0, pull{}
+	c.inbox = nil
+	c.next = 0
+	c.pull = pull{}
 }
 
 // close lets another forwarder continue without waiting for the pin's timeout.

@@ -54,7 +54,9 @@ func OpenHistory(ctx context.Context, from, to *nats.Conn, cfg Config) (*History
 	consumer, err := stream.Consumer(ctx, cmp.Or(cfg.Consumer, DefaultConsumer))
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound):
-		h.LiveSince, h.Next, err = info.TimeStamp, h.last+1, nil
+		h.LiveSince = info.TimeStamp
+		h.Next = h.last + 1
+		err = nil
 	case err == nil:
 		h.consumer = consumer.CachedInfo()
 		if err := checkOwner(ctx, to, h.consumer); err != nil {

@@ -27,7 +27,12 @@ func AppendNull(to []byte) []byte { return append(to, "null"...) }
 
 // AppendNumber appends a number as it is written, or null if it is not a JSON number, such as NaN.
 func AppendNumber(to, text []byte) []byte {
-	if len(text) == 0 || text[0] != '-' && (text[0] < '0' || text[0] > '9') || !jsontext.Value(text).IsValid() {
+	if len(text) == 0 {
+		return AppendNull(to)
+	}
+	startsWithDigit := text[0] >= '0' && text[0] <= '9'
+	startsLikeNumber := startsWithDigit || text[0] == '-'
+	if !startsLikeNumber || !jsontext.Value(text).IsValid() {
 		return AppendNull(to)
 	}
 	return append(to, text...)

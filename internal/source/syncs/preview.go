@@ -71,7 +71,9 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		if err != nil {
 			return nil, err
 		}
-		text, entry.Detail, entry.Items = sync.Spec, "", []control.Item{{Kind: Kind, Name: r.Name}}
+		text = sync.Spec
+		entry.Detail = ""
+		entry.Items = []control.Item{{Kind: Kind, Name: r.Name}}
 	}
 	if err := s.control.Audited(ctx, actor, entry, func() error { return nil }); err != nil {
 		return nil, err

@@ -120,8 +120,13 @@ func (l *leasedRun) perform(ctx context.Context) {
 }
 
 func (l *leasedRun) finish(r *record, result *Run) {
-	r.Lease, r.Served, r.Version, r.Ended, r.LastRun = nil, l.lease.Serves, l.sync.Version, l.conn.Now().UTC(), result
-	if r.Failures++; result.Code == "" {
+	r.Lease = nil
+	r.Served = l.lease.Serves
+	r.Version = l.sync.Version
+	r.Ended = l.conn.Now().UTC()
+	r.LastRun = result
+	r.Failures++
+	if result.Code == "" {
 		r.Failures, r.LastSuccess = 0, r.Ended
 		if result.Mode == ModeFull {
 			r.FullRun = time.Duration(result.Seconds * float64(time.Second))

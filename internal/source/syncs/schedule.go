@@ -105,7 +105,9 @@ func sundayAsZero(field string) string {
 		if !stepped {
 			every, invalid = 1, nil
 		}
-		if err != nil || invalid != nil || every < 1 || from < 0 || from > 7 || !ranged && from != 7 {
+		valid := err == nil && invalid == nil && every >= 1 && from >= 0 && from <= 7
+		endsAtSeven := ranged || from == 7
+		if !valid || !endsAtSeven {
 			continue
 		}
 		var list []string

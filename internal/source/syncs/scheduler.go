@@ -64,7 +64,8 @@ func (s *Service) Run(ctx context.Context) {
 				err = s.sweep(ctx)
 			}
 		case name := <-c.ended:
-			if delete(c.active, name); !slices.ContainsFunc(c.syncs, func(s *stored) bool { return s.Name == name }) {
+			delete(c.active, name)
+			if !slices.ContainsFunc(c.syncs, func(s *stored) bool { return s.Name == name }) {
 				err = s.sweep(ctx)
 			}
 		case <-sweep.C:

@@ -206,7 +206,8 @@ func (s *stored) status(r *record, now time.Time) Status {
 	case r.Lease != nil:
 		out.State, out.Node = StateRunning, r.Lease.Node
 	default:
-		if out.NextRun = at; r.Failures > 0 {
+		out.NextRun = at
+		if r.Failures > 0 {
 			out.State = StateFailed
 		}
 	}

@@ -43,7 +43,8 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 	var shared, unchanged, total int64
 	seed := before.seed()
 	err = r.overlap(old, func(_ []byte, s ledgerEntry, p *userRows) error {
-		if total++; p != nil {
+		total++
+		if p != nil {
 			shared++
 		}
 		if p != nil && p.hash(seed) == s.hash {

@@ -39,8 +39,9 @@ type connection struct {
 func (c *Catalog) AddConnection(binding string, env Env) error {
 	name, from, _ := strings.Cut(binding, "=")
 	path, inFile := strings.CutPrefix(from, "file:")
-	if !sourceName.MatchString(name) || strings.Contains(path, "://") || strings.Contains(path, "password=") ||
-		!inFile && !regexp.MustCompile(`^\w+$`).MatchString(from) {
+	looksLikeAddress := strings.Contains(path, "://") || strings.Contains(path, "password=")
+	namesFileOrVariable := inFile || regexp.MustCompile(`^\w+$`).MatchString(from)
+	if !sourceName.MatchString(name) || looksLikeAddress || !namesFileOrVariable {
 		// The text may be a URL with its password.
 		return errors.New("expected NAME=VARIABLE or NAME=file:PATH, where the environment variable or the file holds the URL")
 	}

@@ -61,7 +61,8 @@ func (*Catalog) DescribeConnection(address string) (kind, host string, err error
 		return "", "", fmt.Errorf("expected a percent-encoded password, and only the options %s; "+
 			"a URL that names the node's files or identity needs `usher serve --sync-connection`", strings.Join(allowed, ", "))
 	}
-	if host = cmp.Or(options.Get("endpoint"), options.Get("host"), u.Host); host == "" {
+	host = cmp.Or(options.Get("endpoint"), options.Get("host"), u.Host)
+	if host == "" {
 		return "", "", errors.New("the URL must name the host")
 	}
 	_, err = connectionType(address)

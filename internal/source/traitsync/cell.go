@@ -122,7 +122,8 @@ func diff(cells []cell, before cellDigests, which selection) (send []cell, pendi
 			now = cleared
 		}
 		settled = settled.with(c.name, now)
-		if now != was || which == allCells || which == ownedCells && now != neverSet {
+		selectedAsOwned := which == ownedCells && now != neverSet
+		if now != was || which == allCells || selectedAsOwned {
 			send, now = append(send, c), inDoubt
 		}
 		pending = pending.with(c.name, now)

@@ -65,8 +65,10 @@ const ownerCell = "\x00owner"
 func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEntry) error {
 	now := p.hash(d.seed)
 	same := before != nil && now == before.hash
+	needsNoUpdate := same && !d.options.Again
 	superseded := d.partial && p.rank == unranked && before != nil && before.cells.of(supersededCell) != neverSet
-	if superseded || same && len(before.cells) > 0 && !d.options.Again {
+	entryIsCurrent := needsNoUpdate && len(before.cells) > 0 // the first ledger format has no cells
+	if superseded || entryIsCurrent {
 		d.result.Unchanged++
 		return d.out.keep(p.key, *before)
 	}
@@ -92,7 +94,7 @@ func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEnt
 	if p.supersedesUnranked() {
 		one.pending, one.settled.cells = one.pending.with(supersededCell, digestMin), one.settled.cells.with(supersededCell, digestMin)
 	}
-	if one.payload == nil || same && !d.options.Again {
+	if one.payload == nil || needsNoUpdate {
 		d.result.Unchanged++
 		return d.out.keep(p.key, one.settled)
 	}
@@ -106,8 +108,11 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry, deleted b
 	which, was := changedCells, cellDigests(nil)
 	if before == nil {
 		which = allCells
-	} else if was = before.cells; d.options.Again {
-		which = ownedCells
+	} else {
+		was = before.cells
+		if d.options.Again {
+			which = ownedCells
+		}
 	}
 	var send []cell
 	send, one.pending, one.settled.cells = diff(cells, was, which)
@@ -115,7 +120,9 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry, deleted b
 	if before != nil && len(was) == 0 {
 		// The first ledger format does not say which cells changed. So the whole row is sent, dated at that
 		// format's last run: it replaces that run's values, and leaves newer ones.
-		send, at, one.pending = cells, d.shape.LegacyRun, nil
+		send = cells
+		at = d.shape.LegacyRun
+		one.pending = nil
 	}
 	if len(send) == 0 {
 		return one

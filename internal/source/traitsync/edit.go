@@ -128,7 +128,9 @@ type edited struct {
 
 // noteEdits records a run's mapping, and what differs from the previous run's.
 func (s *shape) noteEdits(previous *shape, f *Feed) {
-	s.Mapping, s.Edited, s.Skipped = f.mapping(), previous.Edited, previous.Skipped
+	s.Mapping = f.mapping()
+	s.Edited = previous.Edited
+	s.Skipped = previous.Skipped
 	before := cmp.Or(previous.Mapping, s.Mapping.withoutNewerOptions())
 	for _, trait := range missingFrom(s.Edited.Traits, s.Names) {
 		if s.Mapping.affects(before, trait) {

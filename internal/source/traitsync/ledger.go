@@ -203,18 +203,21 @@ func (l *ledger) openReader() (*ledgerReader, error) {
 // advance moves to the next entry. The file ends with a record that has no key and holds the count of
 // entries.
 func (e *ledgerReader) advance() {
-	if e.err = e.Next(); e.err != nil {
+	e.err = e.Next()
+	if e.err != nil {
 		e.err = fmt.Errorf("%s: %w", e.file.Name(), e.err)
 		return
 	}
-	if e.entry, e.err = decodeEntry(e.Key, e.Value); e.err != nil {
+	e.entry, e.err = decodeEntry(e.Key, e.Value)
+	if e.err != nil {
 		return
 	}
 	if len(e.Key) > 0 {
 		e.count++
 		return
 	}
-	if e.done = true; uint64(e.entry.hash) != e.count {
+	e.done = true
+	if uint64(e.entry.hash) != e.count {
 		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), extsort.ErrRecord, e.count, e.entry.hash)
 	}
 }

@@ -179,7 +179,9 @@ func (c *pagedComparison) send(ctx context.Context) error {
 	}
 	for i := range c.batch {
 		if one := &c.batch[i]; one.payload != nil && c.store.blocked.Has(membership.UserKey(one.key)) {
-			one.reloaded, one.payload, one.settled = nil, nil, ledgerEntry{hash: hashUnset}
+			one.reloaded = nil
+			one.payload = nil
+			one.settled = ledgerEntry{hash: hashUnset}
 			c.result.Unchanged++
 		}
 	}

@@ -86,7 +86,8 @@ func (s *pageStore) fence(ctx context.Context) error {
 // saveHead stores the head with a new date.
 func (s *pageStore) saveHead(ctx context.Context) error {
 	now := s.conn.Now().UTC()
-	if s.head.Dated = s.head.Dated.Add(time.Millisecond); now.After(s.head.Dated) {
+	s.head.Dated = s.head.Dated.Add(time.Millisecond)
+	if now.After(s.head.Dated) {
 		s.head.Dated = now
 	}
 	data, err := json.Marshal(&s.head)
@@ -126,7 +127,8 @@ func (s *pageStore) write(ctx context.Context, pages map[uint16]*bus.SyncPage, c
 		stored := make([]bool, len(left))
 		err := parallel.Each(len(left), pagesAtOnce, func(i int) error {
 			err := s.state.SwapPage(ctx, left[i].page)
-			if stored[i] = err == nil; errors.Is(err, bus.ErrRecordChanged) {
+			stored[i] = err == nil
+			if errors.Is(err, bus.ErrRecordChanged) {
 				*left[i].page, err = s.state.Page(ctx, left[i].page.Number)
 			}
 			return err
@@ -147,7 +149,8 @@ func (s *pageStore) apply(e *pageEdit) (changed bool) {
 			entry = nil
 		}
 		changed = changed || !bytes.Equal(e.page.Entries[key], entry)
-		if e.page.Entries[key] = entry; entry == nil {
+		e.page.Entries[key] = entry
+		if entry == nil {
 			delete(e.page.Entries, key)
 		}
 	}

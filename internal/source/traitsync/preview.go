@@ -93,8 +93,10 @@ func (p *previewer) modelCells(row *source.Row, cells []cell) []cell {
 }
 
 func (p *previewer) add(row source.Row) error {
-	if p.bytes += len(row.Key) + len(row.Object); len(p.Rows) == p.limit || p.bytes > previewBytesMax {
-		if p.More = true; len(p.Rows) == 0 {
+	p.bytes += len(row.Key) + len(row.Object)
+	if len(p.Rows) == p.limit || p.bytes > previewBytesMax {
+		p.More = true
+		if len(p.Rows) == 0 {
 			p.Warnings = append(p.Warnings, "the first row is too large to show: select fewer columns")
 		}
 		return errEnough

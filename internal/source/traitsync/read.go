@@ -147,7 +147,7 @@ func (r *reading) observe(t *table.Table, list string) {
 // unreadable row would disappear from a user's list.
 func (r *reading) check(t table.Table, number int, n tally) error {
 	switch {
-	case number > 0 && r.options.Accept || r.partial:
+	case r.partial, number > 0 && r.options.Accept:
 		return nil
 	case n.rows > 0 && n.usable == 0:
 		return fmt.Errorf("%s: %w: all %d are bad", t, ErrBadRows, n.rows)
@@ -265,7 +265,8 @@ func (r *reading) survey(found shape) error {
 		if !usable {
 			_, err = r.usableCells(p, nil)
 			tooLarge = tooLarge || isTooLarge(err)
-			if usable = err == nil; !usable && failed == nil {
+			usable = err == nil
+			if !usable && failed == nil {
 				failed = fmt.Errorf("%w: no user has a usable row; the first is %s: %w", ErrBadRows, p.key, err)
 			}
 		}

@@ -61,8 +61,11 @@ func (s shape) paths() []string {
 
 // finish records that a full run has sent everything.
 func (s *shape) finish(skipped bool) {
-	s.Gone, s.NewRows, s.NewNames = nil, false, nil
-	s.Edited, s.Skipped = edited{}, skipped
+	s.Gone = nil
+	s.NewRows = false
+	s.NewNames = nil
+	s.Edited = edited{}
+	s.Skipped = skipped
 }
 
 const shapeFormat = 2
@@ -119,7 +122,8 @@ func (s shape) next(found shape, accept bool) (shape, error) {
 	slices.Sort(found.Gone)
 	found.Gone = slices.Compact(found.Gone)
 	found.LastRun = s.LastRun
-	found.NewRows = s.NewRows || s.Entity != found.Entity || s.Rows == nil && s.LegacyRun.IsZero()
+	isFirstRun := s.Rows == nil && s.LegacyRun.IsZero()
+	found.NewRows = s.NewRows || s.Entity != found.Entity || isFirstRun
 	if s.Rows != nil {
 		found.NewNames = missingFrom(missingFrom(s.NewNames, s.Names), found.Names)
 	}
@@ -153,7 +157,9 @@ func (s shape) tableLosses(found shape, name string, reported []string) (wrong [
 	if s.Usable == nil {
 		before, now = s.Rows[name], found.Rows[name]
 	}
-	if now == 0 && before > 0 || before >= shrunkMin && now < before/2 {
+	emptied := now == 0 && before > 0
+	lostMostRows := before >= shrunkMin && now < before/2
+	if emptied || lostMostRows {
 		wrong = append(wrong, fmt.Sprintf("%s had %d usable rows and now has %d", label, before, now))
 	}
 	switch was, is := s.Parts[name], found.Parts[name]; {

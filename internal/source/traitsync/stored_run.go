@@ -117,11 +117,20 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 	mode, head := syncs.ModeFull, &r.store.head
 	mark := &watermark{began: r.store.conn.Now(), kinds: make(map[source.PositionKind]bool)}
 	if from.Kind != 0 {
-		mode, mark.highest, mark.kinds[from.Kind] = syncs.ModeIncremental, source.ParsePosition(head.Watermark), true
+		mode = syncs.ModeIncremental
+		mark.highest = source.ParsePosition(head.Watermark)
+		mark.kinds[from.Kind] = true
 	}
 	defer func() {
-		out.Mode, out.Rows, out.People, out.Bad, out.Orphans = mode, result.Rows, result.People, result.Bad, result.Orphans
-		out.Updated, out.Unchanged, out.Removed, out.Imported = result.Updated, result.Unchanged, result.Removed, result.Imported
+		out.Mode = mode
+		out.Rows = result.Rows
+		out.People = result.People
+		out.Bad = result.Bad
+		out.Orphans = result.Orphans
+		out.Updated = result.Updated
+		out.Unchanged = result.Unchanged
+		out.Removed = result.Removed
+		out.Imported = result.Imported
 	}()
 	in, err := r.reading(ctx, from, mark, &result)
 	if err != nil {
@@ -199,8 +208,11 @@ func (r *storedRun) reshape(in *reading, found shape) error {
 		found.Edited.All = true
 	}
 	selection := r.spec.selection()
-	found.NewRows = found.NewRows || head.Selection != "" && head.Selection != selection
-	head.Shape, head.Watermark, head.Selection = found, "", selection
+	selectionChanged := head.Selection != "" && head.Selection != selection
+	found.NewRows = found.NewRows || selectionChanged
+	head.Shape = found
+	head.Watermark = ""
+	head.Selection = selection
 	return nil
 }
 

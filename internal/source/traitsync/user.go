@@ -65,7 +65,10 @@ func (ps *userIterator) next() (*userRows, error) {
 	}
 	p := &ps.p
 	p.key = append(p.key[:0], ps.key[ps.skip:]...)
-	p.row, p.rows, p.large, p.hasUnranked = nil, 0, 0, false
+	p.row = nil
+	p.rows = 0
+	p.large = 0
+	p.hasUnranked = false
 	clear(p.hashes)
 	for i := range p.lists {
 		p.lists[i] = p.lists[i][:0]
@@ -121,7 +124,10 @@ func (p *userRows) addVersion(rank int64, object []byte) {
 	p.hasUnranked = p.hasUnranked || rank == unranked
 	switch {
 	case p.rows == 0 || rank > p.rank:
-		p.row, p.rows, p.rank, p.hashes[0] = append(p.row[:0], object...), 1, rank, xxhash.Sum64(object)
+		p.row = append(p.row[:0], object...)
+		p.rows = 1
+		p.rank = rank
+		p.hashes[0] = xxhash.Sum64(object)
 	case rank == p.rank && !bytes.Equal(object, p.row):
 		p.rows++
 		p.hashes[0] += xxhash.Sum64(object)

@@ -70,7 +70,9 @@ func mysqlConfig(t source.Table) (*mysql.Config, error) {
 		return nil, err
 	}
 	source.DropPoolOptions(u)
-	schema, user, password := source.TakeOption(u, "schema"), source.TakeOption(u, "user"), source.TakeOption(u, "password")
+	schema := source.TakeOption(u, "schema")
+	user := source.TakeOption(u, "user")
+	password := source.TakeOption(u, "password")
 	mode, authority := source.TakeOption(u, "ssl-mode", "ssl_mode", "sslmode", "sslMode"), source.TakeOption(u, "ssl-ca", "ssl_ca")
 	config, err := mysql.ParseDSN("/?" + u.RawQuery)
 	if err != nil {
@@ -82,7 +84,9 @@ func mysqlConfig(t source.Table) (*mysql.Config, error) {
 	config.Passwd, _ = u.User.Password()
 	config.User, config.Passwd = cmp.Or(u.User.Username(), user), cmp.Or(config.Passwd, password)
 	config.DBName = cmp.Or(strings.TrimPrefix(u.Path, "/"), schema)
-	config.Net, config.Addr, config.DialFunc = "tcp", u.Host, t.Dial
+	config.Net = "tcp"
+	config.Addr = u.Host
+	config.DialFunc = t.Dial
 	if u.Port() == "" {
 		config.Addr = net.JoinHostPort(u.Hostname(), "3306")
 	}
@@ -172,7 +176,9 @@ func mysqlRows(t source.Table, rows *sql.Rows, each func(source.Row) error) ([]s
 	if err != nil {
 		return nil, err
 	}
-	values, into, kinds := make([]sql.RawBytes, len(columns)), make([]any, len(columns)), make([]func(to, text []byte) []byte, len(columns))
+	values := make([]sql.RawBytes, len(columns))
+	into := make([]any, len(columns))
+	kinds := make([]func(to, text []byte) []byte, len(columns))
 	for i := range values {
 		into[i], kinds[i] = &values[i], mysqlKind(types[i].DatabaseTypeName())
 		layout.SetZoneless(i, types[i].DatabaseTypeName() == "DATETIME")

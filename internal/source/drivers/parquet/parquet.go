@@ -63,7 +63,8 @@ func (l *leaf) peek() (*parquet.Value, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
-		if l.unread = l.buffer[:n]; err != nil || n == 0 {
+		l.unread = l.buffer[:n]
+		if err != nil || n == 0 {
 			l.values = nil
 		}
 	}

@@ -56,7 +56,10 @@ func (f *field) inexact(number []byte) bool {
 		return false
 	}
 	n, _ := strconv.ParseFloat(string(number), 64) // AppendFloat wrote it
-	return math.Abs(n) >= 1<<53 || f.Type.V == format.Float && math.Abs(n) >= 1<<24
+	if f.Type.V == format.Float {
+		return math.Abs(n) >= 1<<24
+	}
+	return math.Abs(n) >= 1<<53
 }
 
 func unitOf(unit format.TimeUnit) time.Duration {
@@ -131,7 +134,9 @@ func (f *field) appendBytes(to, data []byte) []byte {
 }
 
 func halfFloat(bits uint16) float64 {
-	sign, exp, fraction := 1-2*float64(bits>>15), int(bits>>10&0x1f), float64(bits&0x3ff)
+	sign := 1 - 2*float64(bits>>15)
+	exp := int(bits >> 10 & 0x1f)
+	fraction := float64(bits & 0x3ff)
 	switch exp {
 	case 0:
 		return sign * math.Ldexp(fraction, -24)
@@ -155,7 +160,8 @@ func appendDecimal(to []byte, v parquet.Value, scale int32) []byte {
 		n.SetInt64(v.Int64())
 	default: // big-endian two's complement
 		data := v.ByteArray()
-		if n.SetBytes(data); len(data) > 0 && data[0] >= 0x80 {
+		n.SetBytes(data)
+		if len(data) > 0 && data[0] >= 0x80 {
 			n.Sub(&n, new(big.Int).Lsh(big.NewInt(1), 8*uint(len(data))))
 		}
 	}

@@ -76,7 +76,8 @@ func postgresConfig(t source.Table) (config *pgconn.Config, setup string, err er
 		return nil, "", err
 	}
 	if u.Scheme == "redshift" {
-		if u.Scheme = "postgres"; u.Port() == "" {
+		u.Scheme = "postgres"
+		if u.Port() == "" {
 			u.Host += ":5439"
 		}
 	}

@@ -128,7 +128,8 @@ func appendMoney(to, text []byte, decimals int) []byte {
 		}
 	}
 	point := max(0, len(digits)-decimals)
-	if to = append(to, digits[:point]...); decimals == 0 {
+	to = append(to, digits[:point]...)
+	if decimals == 0 {
 		return to
 	}
 	return append(append(to, '.'), digits[point:]...)

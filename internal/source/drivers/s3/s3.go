@@ -47,8 +47,11 @@ func parseS3(t source.Table) (s3Location, error) {
 	}
 	l := s3Location{bucket: u.Host, prefix: strings.TrimPrefix(u.Path, "/"), key: u.User.Username()}
 	l.role, l.tokenFile = options.Get("role_arn"), options.Get("web_identity_token_file")
-	if l.secret, _ = u.User.Password(); u.User == nil && l.role+l.tokenFile == "" {
-		l.key, l.secret, l.token = source.Getenv(t, "AWS_ACCESS_KEY_ID"), source.Getenv(t, "AWS_SECRET_ACCESS_KEY"), source.Getenv(t, "AWS_SESSION_TOKEN")
+	l.secret, _ = u.User.Password()
+	if u.User == nil && l.role+l.tokenFile == "" {
+		l.key = source.Getenv(t, "AWS_ACCESS_KEY_ID")
+		l.secret = source.Getenv(t, "AWS_SECRET_ACCESS_KEY")
+		l.token = source.Getenv(t, "AWS_SESSION_TOKEN")
 		if l.key == "" {
 			l.role, l.tokenFile = source.Getenv(t, "AWS_ROLE_ARN"), source.Getenv(t, "AWS_WEB_IDENTITY_TOKEN_FILE")
 		}
@@ -64,13 +67,19 @@ func parseS3(t source.Table) (s3Location, error) {
 		endpoint, l.stsEndpoint = "https://s3."+l.region+".amazonaws.com", cmp.Or(l.stsEndpoint, "https://sts."+l.region+".amazonaws.com")
 	}
 	l.endpoint, err = url.Parse(endpoint)
-	if err != nil || l.endpoint.Host == "" || l.endpoint.Scheme != "http" && l.endpoint.Scheme != "https" || strings.Trim(l.endpoint.Path, "/") != "" {
+	if err != nil || !isServerRoot(l.endpoint) {
 		return l, errors.New("no S3 endpoint: add ?region=NAME for Amazon S3, or ?endpoint=https://HOST for another service")
 	}
 	if _, err := source.ParseEndpoint(l.stsEndpoint); err != nil && l.key == "" {
 		return l, errors.New("no STS endpoint for the role: add sts_endpoint=https://HOST")
 	}
 	return l, nil
+}
+
+// isServerRoot reports whether a URL names an HTTP server, and no path on it.
+func isServerRoot(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && strings.Trim(u.Path, "/") == ""
 }
 
 // credentials returns the keys, or temporary ones that are renewed before they expire.

@@ -105,7 +105,8 @@ func (s *snowflake) setCredentials(t source.Table, secret string, options url.Va
 	}
 	if secret+s.keyFile == "" {
 		s.keyFile = source.Getenv(t, "SNOWFLAKE_PRIVATE_KEY_FILE")
-		if secret = strings.TrimSpace(source.Getenv(t, "SNOWFLAKE_TOKEN")); secret != "" {
+		secret = strings.TrimSpace(source.Getenv(t, "SNOWFLAKE_TOKEN"))
+		if secret != "" {
 			authenticator = cmp.Or(authenticator, "programmatic_access_token")
 		} else if authenticator == "" {
 			secret = source.Getenv(t, "SNOWFLAKE_PASSWORD")

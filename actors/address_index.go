@@ -175,7 +175,8 @@ func (a *userActor) indexAddresses() {
 
 // maySetTraits reports whether an input can give a user a trait.
 func maySetTraits(in *rules.Input) bool {
-	return in.Kind == rules.TraitsInput || in.Kind == rules.TransferInput || in.Event != nil && len(in.Event.Traits) > 0
+	eventHasTraits := in.Event != nil && len(in.Event.Traits) > 0
+	return in.Kind == rules.TraitsInput || in.Kind == rules.TransferInput || eventHasTraits
 }
 
 // indexActivated indexes a user who is loaded during the scan. A scan can miss a snapshot that is saved again
@@ -232,7 +233,8 @@ func (n *Node) scanAddresses(number int, x *addressIndex, done func()) {
 		for i := 0; i < len(in.Heads) && !x.closed.Load(); i++ {
 			x.addStored(&in.Heads[i])
 		}
-		switch spent += time.Since(began); {
+		spent += time.Since(began)
+		switch {
 		case in.Done:
 			x.finish()
 			done()

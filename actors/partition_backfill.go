@@ -152,7 +152,9 @@ func (a *partitionActor) splitRange(in partition.RangeRead) partition.RangeRead 
 	} else {
 		a.post(rest)
 	}
-	in.Messages, in.Done, in.More = in.Messages[:backfillStepMax], false, true
+	in.Messages = in.Messages[:backfillStepMax]
+	in.Done = false
+	in.More = true
 	return in
 }
 
@@ -175,6 +177,8 @@ func (p *planCache) plan(from, to *rules.RuleSet) *rules.Replay {
 		}
 	}
 	plan := rules.NewReplay(from, to)
-	p.from, p.to, p.last = weak.Make(from), weak.Make(to), weak.Make(plan)
+	p.from = weak.Make(from)
+	p.to = weak.Make(to)
+	p.last = weak.Make(plan)
 	return plan
 }

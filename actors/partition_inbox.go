@@ -61,7 +61,8 @@ func (b *inbox) put(in partition.Input) (notify bool) {
 func (b *inbox) take() []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.queue, b.spare, b.notified = b.spare[:0], b.queue, false
+	b.queue, b.spare = b.spare[:0], b.queue
+	b.notified = false
 	b.room.Broadcast()
 	return b.spare
 }

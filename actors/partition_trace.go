@@ -52,7 +52,8 @@ func (a *partitionActor) rememberTrace(m *partition.Message) {
 
 // take removes and returns the trace of an input's message, or nil if it has none.
 func (t *pendingTraces) take(in rules.Input) *partition.Trace {
-	if len(t.waiting) == 0 || in.Event == nil && in.Traits == nil {
+	traceable := in.Event != nil || in.Traits != nil
+	if len(t.waiting) == 0 || !traceable {
 		return nil
 	}
 	for i, w := range t.waiting {
@@ -71,7 +72,9 @@ func (a *partitionActor) stepTraced(ctx actor.Context, e *partition.Deliver, tra
 	s.End = time.Now()
 	if n := len(a.shared.results); n > 0 {
 		if stepped, ok := a.shared.results[n-1].(*partition.Stepped); ok {
-			s.Skipped, s.Rejected, s.Transitions = stepped.Skipped, stepped.Rejection != nil, len(stepped.Transitions)
+			s.Skipped = stepped.Skipped
+			s.Rejected = stepped.Rejection != nil
+			s.Transitions = len(stepped.Transitions)
 		}
 	}
 	a.node.config.Tracer.Step(s)

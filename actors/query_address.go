@@ -70,7 +70,9 @@ func (n *Node) Candidates(ctx context.Context, number int, addresses []string, l
 	has := func(h uint32) bool { return h != 0 && filter[h&0xffff/8]&(1<<(h%8)) != 0 && wanted[h] != nil }
 	var found []Candidate
 	for at, hashes := range index {
-		counts, entity, limit := make(map[Candidate]int), ofEntities(at, len(index)), limit
+		counts := make(map[Candidate]int)
+		entity := ofEntities(at, len(index))
+		limit := limit
 		if entity {
 			limit *= EntitiesPerUser
 		}
@@ -81,7 +83,8 @@ func (n *Node) Candidates(ctx context.Context, number int, addresses []string, l
 			for half, h := range [...]uint32{uint32(e >> 32), uint32(e)} {
 				for _, i := range wanted[h] {
 					c := Candidate{Address: i, Trusted: half == 0, Entity: entity}
-					if counts[c]++; counts[c] <= limit {
+					counts[c]++
+					if counts[c] <= limit {
 						c.Key = membership.UserKey(key)
 						found = append(found, c)
 					}

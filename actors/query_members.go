@@ -300,7 +300,10 @@ func mergePage(page []Member, in, others *members, after membership.UserKey, lim
 	full, added := len(page) == limit, 0
 	for name, since := range in.From(string(after)) {
 		key := membership.UserKey(name)
-		if added == limit || full && key > page[limit-1].Key {
+		if added == limit {
+			break
+		}
+		if full && key > page[limit-1].Key {
 			break
 		}
 		if _, both := others.Get(name); !both && key != after {

@@ -217,7 +217,10 @@ func (g *partitionStats) reset() {
 	g.onlyUpgrading.Store(false)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.machine, g.sessions, g.saved, g.reader = partition.Status{}, 0, time.Time{}, nil
+	g.machine = partition.Status{}
+	g.sessions = 0
+	g.saved = time.Time{}
+	g.reader = nil
 	g.began, g.took = time.Now(), -1
 	g.change, g.stall = ChangeStatus{}, stallDetector{}
 }
@@ -288,8 +291,14 @@ func (g *partitionStats) setReader(r partition.Reader) {
 
 func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	g.mu.Lock()
-	m, sessions, saved, reader, took := g.machine, g.sessions, g.saved, g.reader, g.took
-	change, stageBegan, stall := g.change, g.stageBegan, g.stall
+	m := g.machine
+	sessions := g.sessions
+	saved := g.saved
+	reader := g.reader
+	took := g.took
+	change := g.change
+	stageBegan := g.stageBegan
+	stall := g.stall
 	g.mu.Unlock()
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
@@ -306,7 +315,9 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	}
 	s.Inexact = g.inexact.list(m.LastEdit, m.LogTime)
 	if m.Pending > 0 { // an interim revision must not end the wait for the edits that it lacks
-		s.Revision, s.Stopped, s.Stopping = m.Pending-1, m.Revision+1, m.Applying > 0
+		s.Revision = m.Pending - 1
+		s.Stopped = m.Revision + 1
+		s.Stopping = m.Applying > 0
 	}
 	if m.Applying > 0 && m.Applied < s.Revision {
 		s.Applying = m.Applied + 1

@@ -121,7 +121,8 @@ func decodeTrail(data []byte) (trail, error) {
 		delta, n := binary.Uvarint(rest)
 		if n == 1 && delta == 0 && t.count > 0 {
 			deltas = deltas[:len(deltas)-len(rest)]
-			if t.known = decodeKnown(rest[1:]); t.known == nil {
+			t.known = decodeKnown(rest[1:])
+			if t.known == nil {
 				return trail{}, errTrail
 			}
 			break
@@ -129,7 +130,9 @@ func decodeTrail(data []byte) (trail, error) {
 		if n <= 0 || delta == 0 || t.count == trailMax {
 			return trail{}, errTrail
 		}
-		t.last, t.count, rest = t.last+delta, t.count+1, rest[n:]
+		t.last += delta
+		t.count++
+		rest = rest[n:]
 	}
 	t.deltas = slices.Clone(deltas)
 	return t, nil
@@ -162,7 +165,8 @@ func decodeKnown(rest []byte) []Known {
 		var head [5]uint64
 		for i := range head {
 			var n int
-			if head[i], n = binary.Uvarint(rest); n <= 0 {
+			head[i], n = binary.Uvarint(rest)
+			if n <= 0 {
 				return nil
 			}
 			rest = rest[n:]

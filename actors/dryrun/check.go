@@ -248,7 +248,9 @@ func (c *check) compare() {
 		}
 		preferKey(o.Expected[o.Matched:], m.Transition.Key)
 		e := &o.Expected[o.Matched]
-		if e.At != m.At || e.Entered != (m.Transition.Kind == membership.Entered) || e.Key != "" && e.Key != m.Transition.Key {
+		otherKind := e.Entered != (m.Transition.Kind == membership.Entered)
+		otherKey := e.Key != "" && e.Key != m.Transition.Key
+		if e.At != m.At || otherKind || otherKey {
 			o.Missing, o.Surplus = e, m
 			return
 		}

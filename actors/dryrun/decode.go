@@ -30,7 +30,8 @@ func (d *Decoded) Decode(set *rules.RuleSet, m Message) {
 	case m.Recalled > set.Revision(): // only that revision's backfill reads it
 		d.input.Kind = rules.TickInput
 	case m.Kind == rules.TransferInput:
-		if d.input.Transfer, d.err = set.DecodeTransfer(m.Body); d.err == nil {
+		d.input.Transfer, d.err = set.DecodeTransfer(m.Body)
+		if d.err == nil {
 			d.input.Transfer.Recalled = m.Recalled > 0
 		}
 	}
@@ -58,7 +59,9 @@ func (d *Decoded) decodeText(set *rules.RuleSet, body string) {
 func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
 	seq := uint64(number)
 	if isBare(line) {
-		d.at, d.err, d.input = FromTimestamp, nil, rules.Input{Kind: rules.EventInput, Seq: seq}
+		d.at = FromTimestamp
+		d.err = nil
+		d.input = rules.Input{Kind: rules.EventInput, Seq: seq}
 		d.decodeText(set, line)
 		if d.err == nil && !sdkevent.MayChange(d.event) && !d.event.HasPlaceholder(set.Placeholders()) {
 			return
@@ -75,7 +78,9 @@ func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
 
 // Refuse makes d a rejected message with the given time, which may be [FromTimestamp].
 func (d *Decoded) Refuse(at int64, err error) {
-	d.input, d.at, d.err = rules.Input{Kind: rules.TickInput}, at, err
+	d.input = rules.Input{Kind: rules.TickInput}
+	d.at = at
+	d.err = err
 }
 
 // Err returns the message's *[membership.Rejection], or nil if it is valid.

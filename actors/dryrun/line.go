@@ -29,8 +29,10 @@ func ParseLine(line []byte) (Message, error) {
 	var e map[string]json.RawMessage
 	_ = json.Unmarshal(line, &e) // a non-object leaves e empty, and the event decoder rejects it
 	_, typed := e["type"]
+	hasTimeAndBody := e["t"] != nil && e["body"] != nil
+	mayBeEnvelope := e["kind"] != nil || hasTimeAndBody
 	switch {
-	case typed || e["kind"] == nil && (e["t"] == nil || e["body"] == nil):
+	case typed || !mayBeEnvelope:
 		return bare, nil
 	case e["kind"] == nil:
 		return bare, rejection(membership.ReasonUnknownType, "the line has t and body but no kind: expected event, traits or tick")
@@ -135,7 +137,8 @@ func (l *Lines) Next() ([]byte, error) {
 		if l.number == 1 {
 			line = bytes.TrimPrefix(line, []byte("\ufeff")) // the byte order mark that some programs write
 		}
-		if line = bytes.TrimSpace(line); len(line) > 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 {
 			return line, nil
 		}
 	}

@@ -165,7 +165,9 @@ type entryList struct {
 }
 
 func (l *entryList) push(e *entry) {
-	e.prev, e.next, e.inLRU = l.last, nil, true
+	e.prev = l.last
+	e.next = nil
+	e.inLRU = true
 	if l.last == nil {
 		l.first = e
 	} else {
@@ -189,7 +191,9 @@ func (l *entryList) remove(e *entry) {
 	} else {
 		e.next.prev = e.prev
 	}
-	e.prev, e.next, e.inLRU = nil, nil, false
+	e.prev = nil
+	e.next = nil
+	e.inLRU = false
 	l.len--
 }
 

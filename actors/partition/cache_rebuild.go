@@ -57,7 +57,9 @@ func (rb *rebuilder) enqueue(e *entry) {
 		rb.m.cache.activate(e, &Snapshot{Revision: rb.m.editor.blankRevision(e), Next: membership.Never})
 		return
 	}
-	e.phase, e.loaded, e.upgradeTo = rebuilding, nil, nil
+	e.phase = rebuilding
+	e.loaded = nil
+	e.upgradeTo = nil
 	rb.queue = append(rb.queue, e)
 }
 

@@ -46,7 +46,9 @@ func (lr *logReader) skipServed(c *change) {
 	if to.Revision != c.revision || len(lr.m.cache.entries) > 0 || lr.suspected != nil {
 		return
 	}
-	lr.read.seq, lr.read.timestamp, lr.read.logTime = to.Seq, to.Time, to.LogTime
+	lr.read.seq = to.Seq
+	lr.read.timestamp = to.Time
+	lr.read.logTime = to.LogTime
 	lr.read.accepted = slices.Clip(to.Taken)
 	lr.backlog, lr.started = backlog{}, false
 	if lr.paused {

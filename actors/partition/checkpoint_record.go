@@ -88,7 +88,9 @@ func (c Checkpoint) Passed(e Erase) bool {
 // other erasures.
 func (c Checkpoint) same(d Checkpoint) bool {
 	lists := slices.Equal(c.Taken, d.Taken) && slices.Equal(c.Nobody, d.Nobody) && slices.Equal(c.Erasing, d.Erasing)
-	c.Taken, c.Nobody, c.Erasing = d.Taken, d.Nobody, d.Erasing
+	c.Taken = d.Taken
+	c.Nobody = d.Nobody
+	c.Erasing = d.Erasing
 	return lists && reflect.DeepEqual(c, d)
 }
 

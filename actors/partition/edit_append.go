@@ -39,7 +39,8 @@ func (ap *appender) pump() {
 		ap.m.emit(ReadRuleSet{Revision: active + 1, Evaluation: ap.m.cfg.Evaluation, Successor: true})
 	}
 	ready := ap.m.backfiller.prepare(next) // also while it waits for other partitions, in case the backfill was cancelled
-	if ap.appending || next <= ap.appended && ap.m.now < ap.appendAt+appendTimeout {
+	recentlyAppended := next <= ap.appended && ap.m.now < ap.appendAt+appendTimeout
+	if ap.appending || recentlyAppended {
 		return
 	}
 	if ready {

@@ -87,7 +87,8 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 		return false
 	}
 	reach, usable := bf.m.ruleSets.reach(revision)
-	if bf.m.log.read.seq == 0 || !usable && bf.m.ruleSets.byRevision[revision] != nil {
+	reachUnsettled := !usable && bf.m.ruleSets.byRevision[revision] != nil // it may depend on when the message is appended
+	if bf.m.log.read.seq == 0 || reachUnsettled {
 		return true
 	}
 	set := bf.m.ruleSets.need(revision)
@@ -166,7 +167,8 @@ func (bf *backfiller) begin() {
 	r := bf.current
 	r.phase = openingStore
 	bf.m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
-	if !bf.m.cfg.StoreBackfills || bf.m.cfg.Reconcile && r.f == nil {
+	distrustsHead := bf.m.cfg.Reconcile && r.f == nil
+	if !bf.m.cfg.StoreBackfills || distrustsHead {
 		bf.beginReading(r)
 		return
 	}

@@ -128,7 +128,8 @@ func (bf *backfiller) saveIfDue(r *backfill) {
 		most = bf.m.cfg.ReplaysMax / unsavedLiveDivisor
 	}
 	needsDirectory := r.phase == readAhead && r.store.lacksDirectory()
-	due := needsDirectory || bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
+	tooManyUnsaved := bf.m.cfg.StoreBackfills && r.unsaved > most
+	due := needsDirectory || bf.full(r) || tooManyUnsaved
 	if !due || r.waiting || r.save != nil {
 		return
 	}
@@ -212,5 +213,9 @@ func (bf *backfiller) isErased(r *backfill, key membership.UserKey, in *rules.In
 	if listed || in.Seq < place.seq {
 		return true
 	}
-	return in.Kind == rules.TransferInput && (erasing && in.Transfer.Link.At <= place.logTime || bf.m.eraser.followsErasedLink(in.Transfer, in.At))
+	if in.Kind != rules.TransferInput {
+		return false
+	}
+	linkedBeforeErasure := erasing && in.Transfer.Link.At <= place.logTime
+	return linkedBeforeErasure || bf.m.eraser.followsErasedLink(in.Transfer, in.At)
 }

@@ -57,7 +57,9 @@ func (bf *backfiller) onRangeRead(in RangeRead) {
 	if !in.More {
 		s.reading = 0
 	}
-	s.first, s.done, s.verify = in.First, in.Done, false
+	s.first = in.First
+	s.done = in.Done
+	s.verify = false
 	s.batch = append(s.batch, messages...)
 	s.pooled, s.used = true, 0
 	bf.advance(r)
@@ -82,7 +84,8 @@ func (bf *backfiller) follow(msg *Message) {
 // advance steps the waiting messages as far as it can, and then requests more or finishes.
 func (bf *backfiller) advance(r *backfill) {
 	s := &r.source
-	if bf.current != r || r.phase != readingRange && r.phase != readAhead {
+	isReading := r.phase == readingRange || r.phase == readAhead
+	if bf.current != r || !isReading {
 		return
 	}
 	if !bf.replayAll(r, &s.batch) || s.reading != 0 {
@@ -204,7 +207,9 @@ func (bf *backfiller) decodeFor(r *backfill, msg *Message, in *rules.Input) (key
 		return "", false
 	}
 	u.Timestamp = Occurred(u.Timestamp, in.At, msg)
-	in.Kind, in.Partition, in.Traits = rules.TraitsInput, bf.m.cfg.Partition, u
+	in.Kind = rules.TraitsInput
+	in.Partition = bf.m.cfg.Partition
+	in.Traits = u
 	return u.Key, true
 }
 
@@ -217,7 +222,9 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 	if u := msg.Oversized(set); u != nil {
 		dropped = bf.m.eraser.list.dropsDated(msg, u.Key, u.Timestamp)
 		u.Timestamp = Occurred(u.Timestamp, in.At, msg)
-		in.Kind, in.Event, in.Traits = rules.TraitsInput, nil, u
+		in.Kind = rules.TraitsInput
+		in.Event = nil
+		in.Traits = u
 		return u.Key, !dropped && bf.m.routed(u.Key) == nil
 	}
 	switch msg.Kind {

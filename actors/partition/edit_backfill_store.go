@@ -103,7 +103,9 @@ func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd boo
 	index := rules.NewSnapshotWriter(nil)
 	writePosition(index, head.position())
 	for states = promisingFirst(states); len(states) > 0; {
-		w, n, promising := newPageWriter(head.Seq), 0, states[0].promising
+		w := newPageWriter(head.Seq)
+		n := 0
+		promising := states[0].promising
 		for ; n < len(states) && len(w.Bytes()) < st.pageSize() && states[n].promising == promising; n++ {
 			states[n].write(w)
 		}

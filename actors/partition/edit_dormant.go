@@ -34,7 +34,11 @@ func (d *dormantKey) absorb(plan *rules.Replay, in *rules.Input) bool {
 // addEvent records an event, and reports whether it could. One that would turn an anonymous id into a user id needs
 // a state, because it may be a duplicate.
 func (d *dormantKey) addEvent(in *rules.Input) bool {
-	if len(d.ids) == dormantIDsMax || len(d.ids) > 0 && d.last == 0 && in.Event.UserID != "" {
+	if len(d.ids) == dormantIDsMax {
+		return false
+	}
+	becomesUser := len(d.ids) > 0 && d.last == 0 && in.Event.UserID != ""
+	if becomesUser {
 		return false
 	}
 	if id := in.Event.RetryID(); id != "" && in.Event.Import == nil {

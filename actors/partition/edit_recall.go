@@ -131,7 +131,8 @@ func (bf *backfiller) onRecallStored(revision uint64) {
 	if wait == nil {
 		return
 	}
-	if wait.left--; wait.left == 0 {
+	wait.left--
+	if wait.left == 0 {
 		delete(bf.recalls, revision)
 		bf.m.log.release(wait.f)
 	}

@@ -57,11 +57,18 @@ func (rs *ruleSetCache) needFor(id ruleSetID, loading ...*entry) *rules.RuleSet 
 func (rs *ruleSetCache) decoderOf(e *entry, s *Snapshot) *rules.RuleSet {
 	revision := e.revisionOf(s)
 	set := rs.needFor(ruleSetID{revision, rs.m.cfg.Evaluation}, e)
-	e.missedChange = e.missedChange || set != nil && s.Revision < revision && s.missedStatus(set)
-	if set == nil || s.State == nil || s.Evaluation == rs.m.cfg.Evaluation && !e.missedChange {
+	if set == nil {
+		return nil
+	}
+	if !e.missedChange && s.Revision < revision {
+		e.missedChange = s.missedStatus(set)
+	}
+	upToDate := s.Evaluation == rs.m.cfg.Evaluation && !e.missedChange
+	if s.State == nil || upToDate {
 		return set
 	}
-	if e.upgradeTo = set; e.missedChange {
+	e.upgradeTo = set
+	if e.missedChange {
 		revision = s.Revision
 	}
 	return rs.needFor(ruleSetID{revision, s.Evaluation}, e)

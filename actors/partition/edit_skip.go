@@ -36,7 +36,8 @@ func (sw *sweeper) restore(revision uint64) {
 // current reports whether a packed snapshot can be used instead of the stored one.
 func (r *sweptRevisions) current(key membership.UserKey, s *Snapshot) bool {
 	at, skipped := r.packed[key]
-	return s.Revision >= r.scanned || skipped && at == s.applied()
+	foundByScan := skipped && at == s.applied()
+	return s.Revision >= r.scanned || foundByScan
 }
 
 // onRead notes that a user's snapshot is read now, and under which revision it is therefore valid. Changes

@@ -47,8 +47,14 @@ func (up *upgrader) start() {
 // answersQueries reports whether a loaded user's state is current: the partition has caught up, apart from an
 // upgrade.
 func (m *Machine) answersQueries() bool {
-	u := m.upgrader.current
-	return m.phase == running && (m.log.caughtUp || u != nil && m.log.opened && m.log.doneUpTo(m.log.goal))
+	if m.phase != running {
+		return false
+	}
+	if m.log.caughtUp {
+		return true
+	}
+	upgrading := m.upgrader.current != nil
+	return upgrading && m.log.opened && m.log.doneUpTo(m.log.goal)
 }
 
 // holds reports whether a flight is the upgrade's own.

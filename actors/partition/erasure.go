@@ -87,7 +87,10 @@ func (er *eraser) onForget(in Forget) {
 func (er *eraser) pump() {
 	er.appendMarker()
 	er.pumpSearch()
-	if er.m.checkpoints.round != nil || len(er.byKey) == 0 && !er.checkpointStale() {
+	if er.m.checkpoints.round != nil {
+		return
+	}
+	if len(er.byKey) == 0 && !er.checkpointStale() {
 		return
 	}
 	if er.roundAfter > er.m.now {
@@ -126,8 +129,8 @@ func (er *eraser) appendMarker() {
 	for _, x := range er.byKey { // the order does not matter
 		waiting = waiting || x.at.seq == 0
 	}
-	waiting = waiting && !er.checkpointHeld() || er.m.reconciler.current.needsMarker()
-	if !waiting {
+	erasureNeedsMarker := waiting && !er.checkpointHeld()
+	if !erasureNeedsMarker && !er.m.reconciler.current.needsMarker() {
 		return
 	}
 	if er.markerAfter <= er.m.now {
@@ -273,7 +276,10 @@ func (er *eraser) onErased(in Erased) {
 	er.m.timers.set(e, membership.Never)
 	er.m.scanner.onErased(e.key)
 	er.m.publisher.reportErased(e)
-	e.erasure, e.records, e.storedRevision, e.createdUnder = nil, nil, 0, x.at.revision
+	e.erasure = nil
+	e.records = nil
+	e.storedRevision = 0
+	e.createdUnder = x.at.revision
 	e.wasErased = true
 	er.cutLinks(e, x)
 	er.m.cache.dropLeadingTicks(e)

@@ -37,7 +37,8 @@ type droppedRange struct {
 }
 
 func (d *droppedRange) deleted(below uint64) {
-	if d.first, d.deleting = below, false; d.last < below {
+	d.first, d.deleting = below, false
+	if d.last < below {
 		d.first, d.last = 0, 0
 	}
 }
@@ -53,7 +54,8 @@ func (d *droppedRange) from(seq uint64) uint64 {
 // discard drops the flight's message.
 func (er *eraser) discard(f *flight) {
 	d := &er.dropped
-	if d.last = f.at.seq; d.first == 0 || d.first > d.last {
+	d.last = f.at.seq
+	if d.first == 0 || d.first > d.last {
 		d.first = d.last
 	}
 	er.m.editor.mustReplayAfter(f.before)
@@ -64,14 +66,17 @@ func (er *eraser) discard(f *flight) {
 // in the part that an import has edited, it appends a tick so that a checkpoint can pass that point.
 func (er *eraser) pumpDropped() {
 	d := &er.dropped
-	if d.first == 0 && er.edited == 0 || er.m.phase != running || !er.m.log.opened {
+	nothingToDelete := d.first == 0 && er.edited == 0
+	if nothingToDelete || er.m.phase != running || !er.m.log.opened {
 		return
 	}
 	if saved := er.m.checkpoints.stored.Seq; !d.deleting && 0 < d.first && d.first < saved && saved <= er.m.log.read.seq {
 		d.deleting = true
 		er.m.emit(DeleteDropped{From: d.first, Below: min(saved, d.last+1)})
 	}
-	wanted := d.first > 0 && d.last == er.m.log.read.seq || er.edited > 0 && er.m.log.read.seq <= er.edited
+	endsWithDropped := d.first > 0 && d.last == er.m.log.read.seq
+	endsInEditedPart := er.edited > 0 && er.m.log.read.seq <= er.edited
+	wanted := endsWithDropped || endsInEditedPart
 	if !wanted || er.m.log.blocked() || er.m.log.paused {
 		return
 	}
@@ -103,7 +108,8 @@ func (er *eraser) cutLinks(e *entry, x *erasure) {
 	}
 	n := Nobody{unlistedHash(e.key), x.at.logTime}
 	er.unlisted = slices.DeleteFunc(slices.Clone(er.unlisted), func(old Nobody) bool {
-		return old.Hash == n.Hash || er.m.cfg.Keep > 0 && old.At <= er.m.log.read.logTime-int64(er.m.cfg.Keep)
+		expired := er.m.cfg.Keep > 0 && old.At <= er.m.log.read.logTime-int64(er.m.cfg.Keep)
+		return old.Hash == n.Hash || expired
 	})
 	if _, listed := er.list.Find(e.key, x.at.seq); listed {
 		return // the erasure list drops such transfers

@@ -159,7 +159,8 @@ func (l *ErasureList) Latest() []Tombstone {
 // drops reports whether the tombstone drops an event or trait update with a timestamp,
 // which is [membership.Never] if there is none.
 func (t Tombstone) drops(kind MessageKind, timestamp int64) bool {
-	return timestamp <= t.Time || kind == TraitsMessage && !t.Open
+	blocked := kind == TraitsMessage && !t.Open
+	return timestamp <= t.Time || blocked
 }
 
 // dropsDated is [ErasureList.Drops] for an event or trait update that is already decoded.
@@ -175,7 +176,8 @@ func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
 	history := given.Kind == rules.HistoryTransfer || given.Kind == rules.ResponseTransfer // the latter is an empty one
 	synced := given.Kind == rules.OwnedTransfer && given.From == ""
-	return erased && (given.Link.At <= t.LogTime || (history || synced) && !t.Open)
+	blocked := (history || synced) && !t.Open
+	return erased && (given.Link.At <= t.LogTime || blocked)
 }
 
 // Drops reports whether a log message belongs to an erased key and must not count: an
@@ -197,7 +199,13 @@ func (l *ErasureList) Drops(msg *Message) bool {
 	case EventMessage, TraitsMessage:
 		key, timestamp := rules.SenderOf(msg.Payload)
 		t, erased := l.Find(key, msg.Seq)
-		return erased && (t.drops(msg.Kind, timestamp) || !t.Open && !l.validEvent(msg))
+		if !erased {
+			return false
+		}
+		if t.drops(msg.Kind, timestamp) {
+			return true
+		}
+		return !t.Open && !l.validEvent(msg)
 	default:
 		return false
 	}

@@ -110,7 +110,8 @@ func (er *eraser) admits(ev *rules.Event, f *flight) bool {
 	if !erased {
 		return true
 	}
-	if t.drops(EventMessage, ev.Timestamp) || ev.Withdrawal && !t.Open {
+	blockedWithdrawal := ev.Withdrawal && !t.Open
+	if t.drops(EventMessage, ev.Timestamp) || blockedWithdrawal {
 		return false
 	}
 	er.unblock(ev.Key, ev.Name, f)

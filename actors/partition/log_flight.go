@@ -35,7 +35,8 @@ func (l *flightList) push(f *flight) {
 	} else {
 		l.last.next = f
 	}
-	if l.last = f; l.unstepped == nil {
+	l.last = f
+	if l.unstepped == nil {
 		l.unstepped = f
 	}
 	l.len++
@@ -56,7 +57,9 @@ func (l *flightList) remove(f *flight) {
 	} else {
 		f.next.prev = f.prev
 	}
-	f.prev, f.next, f.inFlight = nil, nil, false
+	f.prev = nil
+	f.next = nil
+	f.inFlight = false
 	l.len--
 	l.bytes -= len(f.message.Payload)
 }

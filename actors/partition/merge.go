@@ -81,7 +81,8 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 		for at > s.appending && out.transfer.Position.Compare(s.queue[at-1].transfer.Position) < 0 {
 			at--
 		}
-		if s.queue = slices.Insert(s.queue, at, out); len(s.queue) == 1 {
+		s.queue = slices.Insert(s.queue, at, out)
+		if len(s.queue) == 1 {
 			mg.markWaiting(to)
 		}
 		f.hold()
@@ -111,7 +112,8 @@ func (mg *merger) pump() {
 	left := mg.waiting[:0]
 	for _, to := range mg.waiting {
 		s := mg.outboxes[to]
-		if s.appending = s.batchLen(stepped); s.appending == 0 {
+		s.appending = s.batchLen(stepped)
+		if s.appending == 0 {
 			left = append(left, to)
 			continue
 		}
@@ -134,7 +136,8 @@ func (s *outbox) batchLen(stepped uint64) (n int) {
 	for size := 0; n < min(len(s.queue), batchMax); n++ {
 		out := &s.queue[n]
 		size += len(out.transfer.Payload)
-		if out.f.at.seq > stepped || n > 0 && (size > batchBytesMax || out.revision != s.queue[0].revision) {
+		startsNextBatch := n > 0 && (size > batchBytesMax || out.revision != s.queue[0].revision)
+		if out.f.at.seq > stepped || startsNextBatch {
 			break
 		}
 	}
@@ -154,7 +157,9 @@ func (mg *merger) onStored(in TransferStored) {
 		mg.stuck--
 	}
 	stored := s.queue[:min(1+in.Following, s.appending)]
-	s.queue, s.appending, s.rounds = s.queue[len(stored):], 0, 0
+	s.queue = s.queue[len(stored):]
+	s.appending = 0
+	s.rounds = 0
 	if len(s.queue) > 0 {
 		mg.markWaiting(in.To)
 	}
@@ -236,7 +241,8 @@ func (mg *merger) noteStuck() {
 		if s == nil || s.appending == 0 {
 			continue
 		}
-		if s.rounds++; s.rounds == stuckRounds {
+		s.rounds++
+		if s.rounds == stuckRounds {
 			mg.stuck++
 			mg.m.emit(Alarm{Kind: TransfersStuck, Seq: s.queue[0].f.at.seq,
 				Detail: fmt.Sprintf("the log of partition %d rejects transfers: %d are waiting and block this partition's checkpoint", to, len(s.queue))})

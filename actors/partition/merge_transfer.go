@@ -153,7 +153,9 @@ func (ts *acceptedSet) duplicate(msg *Message, since int64) bool {
 	if err != nil || t.Recalled() > 0 {
 		return err != nil
 	}
-	if i, known := ts.search(t.Sender); t.Position.At <= since || known && t.Position.Compare((*ts)[i].Position) <= 0 {
+	i, known := ts.search(t.Sender)
+	alreadyAccepted := known && t.Position.Compare((*ts)[i].Position) <= 0
+	if t.Position.At <= since || alreadyAccepted {
 		return true
 	}
 	ts.put(Taken{t.Sender, t.Position})

@@ -53,7 +53,9 @@ func (pb *publisher) mayBeLost(s *Snapshot, sequence uint64) bool {
 	if pb.m.without(RuleTransitionsTail) {
 		return false
 	}
-	return s.Losses < pb.losses || s.Life != pb.m.life && sequence > pb.verified
+	predatesLoss := s.Losses < pb.losses
+	unverified := s.Life != pb.m.life && sequence > pb.verified
+	return predatesLoss || unverified
 }
 
 // noteLoss requests a reconciliation, and marks every record to be read before its next publish, because its
@@ -82,7 +84,9 @@ func (pb *publisher) adoptAfterLoss(e *entry, r *memberRecord, last Register) {
 	r.Register = last
 	if known.Kind == membership.NoTransition || known.Kind == r.last() || r.published(known.Position) {
 		if last.Sequence == 0 {
-			r.N, r.Kind, r.Position = known.N, known.Kind, known.Position
+			r.N = known.N
+			r.Kind = known.Kind
+			r.Position = known.Position
 		}
 		return
 	}

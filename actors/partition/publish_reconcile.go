@@ -199,7 +199,8 @@ func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 			t = &in.Memberships[held]
 		}
 		t.Position = membership.Position{At: in.AppliedAt, Seq: in.AppliedSeq}
-		if t.Cause = membership.CauseReconciled; rc.uncompared {
+		t.Cause = membership.CauseReconciled
+		if rc.uncompared {
 			t.Cause = membership.CauseRuleChanged
 		}
 		r.mustRead = true
@@ -230,7 +231,9 @@ func (rc *reconciler) noteDifference(e *entry, r *memberRecord) {
 
 // request schedules a reconciliation. With saveFirst, it starts after a checkpoint round.
 func (rc *reconciler) request(saveFirst bool) {
-	rc.owed, rc.requested, rc.saveFirst = true, true, rc.saveFirst || saveFirst
+	rc.owed = true
+	rc.requested = true
+	rc.saveFirst = rc.saveFirst || saveFirst
 }
 
 // markUncompared records that another evaluation version may have written membership records.

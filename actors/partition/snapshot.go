@@ -29,7 +29,10 @@ type Snapshot struct {
 
 // Later reports whether s was taken after d, by applied position.
 func (s *Snapshot) Later(d *Snapshot) bool {
-	return s.AppliedAt > d.AppliedAt || s.AppliedAt == d.AppliedAt && s.AppliedSeq > d.AppliedSeq
+	if s.AppliedAt != d.AppliedAt {
+		return s.AppliedAt > d.AppliedAt
+	}
+	return s.AppliedSeq > d.AppliedSeq
 }
 
 func (s *Snapshot) applied() membership.Position {
@@ -135,7 +138,8 @@ func writePosition(w *rules.SnapshotWriter, p membership.Position) {
 func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	r := rules.NewSnapshotReader(data)
 	s := readUpToState(r, len(data))
-	if s.State = slices.Clone(r.Binary()); r.Err() != nil {
+	s.State = slices.Clone(r.Binary())
+	if r.Err() != nil {
 		return nil, snapshotError(r)
 	}
 	readAfterState(r, &s)

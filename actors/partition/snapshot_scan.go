@@ -56,7 +56,9 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 	if in.Done {
 		sc.saved.complete = in.All
 		sc.saved.scanEnded(sc.m.now)
-		sc.takeoverScan, sc.erased, sc.loaded = 0, nil, keyindex.Map{}
+		sc.takeoverScan = 0
+		sc.erased = nil
+		sc.loaded = keyindex.Map{}
 	}
 }
 

@@ -91,7 +91,8 @@ func (m *Machine) Status() Status {
 		s.Revision, s.LastEdit = m.editor.active.Revision(), m.editor.active.LastEdit()
 		s.Pending = m.ruleSets.pending[s.Revision]
 	}
-	if s.Applied = m.log.floor().revision; s.Applied < s.Revision {
+	s.Applied = m.log.floor().revision
+	if s.Applied < s.Revision {
 		s.Applying = s.Applied + 1
 	}
 	if pending := m.ruleSets.pending[s.Applied]; pending > 0 {

@@ -93,8 +93,12 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 		update := *in.Traits
 		update.Traits, in.Traits = r.standIn, &update
 	}
-	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
-	k.reranked = k.reranked || named && k.claimed
+	eventNamesUser := in.Event != nil && in.Event.UserID != ""
+	updateNamesUser := in.Traits != nil && in.Traits.UserID != ""
+	named := eventNamesUser || updateNamesUser
+	if named && k.claimed {
+		k.reranked = true
+	}
 	limit := r.plan.Limit(r.reach, key)
 	for i, span := range r.plan.Spans {
 		span = min(span, limit)
@@ -117,7 +121,9 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 			if s := sessions[i]; s.at == 0 && k.userIDAt > 0 {
 				s.userID, s.lastMessageAt = string(key), max(s.lastMessageAt, k.userIDAt)
 			}
-			k.claimed = k.claimed || isPublicLink && !in.Follows && k.userIDAt == 0
+			if isPublicLink && !in.Follows && k.userIDAt == 0 {
+				k.claimed = true
+			}
 			out, _ := sessions[i].Step(ev, in) // a rejection leaves the state unchanged
 			for _, t := range out.Transfers {
 				if k.reranked && rankRaised(t.Payload) {

@@ -178,7 +178,9 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 		r.Fail("%d fields in version %d", fields, version)
 	}
 	revision = r.Uint()
-	s.at, s.seq, s.lastMessageAt = r.Int(), r.Uint(), r.Int()
+	s.at = r.Int()
+	s.seq = r.Uint()
+	s.lastMessageAt = r.Int()
 	s.userID, s.anonymousID = r.Text(), r.Text()
 	n := r.List()
 	if n > messageIDsMax {

@@ -80,8 +80,12 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		state = &rules.State{}
 	}
 	for _, m := range rules.Memberships(state, s.set) {
-		c.Member = c.Member || m.Audience == q.Audience && !m.Shadow
-		c.Excluded = c.Excluded || m.Audience == q.Exclude
+		if m.Audience == q.Audience && !m.Shadow {
+			c.Member = true
+		}
+		if m.Audience == q.Exclude {
+			c.Excluded = true
+		}
 	}
 	if q.Channel != "" {
 		traits := state.Traits

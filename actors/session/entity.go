@@ -147,7 +147,8 @@ func (st *step) applyCopy(t *rules.Transfer, entity *audience.Entity) *membershi
 	st.keepContact(t)
 	s.lastMessageAt = st.in.At
 	s.setTransient(transient)
-	if st.duplicate = st.ev.Deduplicate(t.Event, st.in.Seq, st.in.Partition); st.duplicate {
+	st.duplicate = st.ev.Deduplicate(t.Event, st.in.Seq, st.in.Partition)
+	if st.duplicate {
 		return nil
 	}
 	return st.applyNewEvent(t.Event)
@@ -172,8 +173,10 @@ func (st *step) changeScope() {
 			t.UserID, t.AnonymousID = "", ""
 		}
 	}
-	s.userID, s.anonymousID, s.linked = "", "", nil
-	if s.forgetOwnership(); s.Entity() == nil {
+	s.userID, s.anonymousID = "", ""
+	s.linked = nil
+	s.forgetOwnership()
+	if s.Entity() == nil {
 		s.ownership = &ownership{erasing: s.erasing(), retired: true}
 	}
 }
@@ -181,5 +184,11 @@ func (st *step) changeScope() {
 // retiredUnder reports whether the key belongs to an entity that is deleted in a rule set, and has had no message
 // since. A backfill must not turn its earlier trait updates and events into a user.
 func (s *Session) retiredUnder(rs *rules.RuleSet) bool {
-	return rs.ScopeOf(s.key) == "" && (s.Entity() != nil || s.owning().retired && !s.state.Known())
+	if rs.ScopeOf(s.key) != "" {
+		return false
+	}
+	if s.Entity() != nil {
+		return true
+	}
+	return s.owning().retired && !s.state.Known()
 }

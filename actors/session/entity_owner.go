@@ -83,22 +83,25 @@ func (s *Session) isEmptyOwnedEntity() bool {
 // admitDeclared applies the claim of a copy to an entity with created_by, and reports whether the copy counts. Here a
 // verified visitor is a page like any other: the token says who sends, but not whose the entity is.
 func (st *step) admitDeclared(t *rules.Transfer, creates bool) bool {
-	s, o, fromServer := st.s, st.s.owning(), !t.Event.Public
-	outranks := fromServer && !o.trusted || fromServer == o.trusted && t.Ingested < o.ingested
+	s, o := st.s, st.s.owning()
+	fromServer := !t.Event.Public
+	moreTrusted := fromServer && !o.trusted
+	earlierWithSameTrust := fromServer == o.trusted && t.Ingested < o.ingested
+	outranks := creates && (moreTrusted || earlierWithSameTrust)
 	created := !fromServer && len(t.Counted) > 0 // with an event that is in transit, or precedes a backfill
 	switch {
 	case s.sentByOwner(t):
 		if creates && fromServer {
 			s.claim(t.Sender, true)
 		}
-	case len(o.owners) == 0 && (creates || created), creates && outranks:
+	case len(o.owners) == 0 && (creates || created), outranks:
 		st.replaceOwner(t)
 	default:
 		return fromServer || t.Ingested == 0
 	}
 	next := s.owning()
 	next.ingested = o.ingested
-	if len(o.owners) == 0 || creates && outranks {
+	if len(o.owners) == 0 || outranks {
 		next.ingested = t.Ingested
 	}
 	if !fromServer && !next.trusted {
@@ -163,7 +166,8 @@ func (st *step) claimImported(owner *rules.Owner) {
 		s.ownership = &ownership{erasing: o.erasing} // the page's events stay, since they may be the entity's only ones
 		s.userID, s.anonymousID = "", ""
 	}
-	if s.claim(claim, true); claim.Key() != "" {
+	s.claim(claim, true)
+	if claim.Key() != "" {
 		st.send(st.ownerNotice(claim))
 	}
 }
@@ -194,7 +198,8 @@ func (st *step) ownerNotice(owner rules.Owner) *rules.Transfer {
 func (st *step) applyErasure(t *rules.Transfer, entity *audience.Entity) {
 	s, o := st.s, st.s.owning()
 	wrote := func(owner uint64) bool { return slices.Contains(t.Counted, owner) }
-	vacant := len(o.owners) == 0 && s.userID == "" && (!s.state.Known() || entity != nil && entity.Owned)
+	declaredOwned := entity != nil && entity.Owned
+	vacant := len(o.owners) == 0 && s.userID == "" && (!s.state.Known() || declaredOwned)
 	if vacant || slices.ContainsFunc(o.owners, wrote) {
 		o.erasing = true
 		s.ownership = &o

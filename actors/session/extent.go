@@ -11,7 +11,9 @@ func (s *Session) Extent(in *rules.Input) rules.Extent {
 	x.Merged = ls.mergedKeys
 	if in.Transfer != nil {
 		received := len(ls.mergedKeys) > 0 || isHistory(in.Transfer)
-		if received && len(ls.known) > 0 || len(ls.mergedKeys) == linksMax {
+		passedThrough := received && len(ls.known) > 0
+		listFull := len(ls.mergedKeys) == linksMax
+		if passedThrough || listFull {
 			x.Unlisted = in.At
 		}
 	}

@@ -122,7 +122,9 @@ func HolderAt(key membership.UserKey, at int64, linksOf func(membership.UserKey)
 		if !follows {
 			return key, nil
 		}
-		key, incoming, linkedAt = l.User, outgoing, l.At
+		key = l.User
+		incoming = outgoing
+		linkedAt = l.At
 	}
 }
 
@@ -205,7 +207,8 @@ func (r route) extend(key membership.UserKey, l rules.Link) (route, bool) {
 		return route{l.Rank, []membership.UserKey{key}}, l.Rank > r.rank
 	}
 	i := slices.Index(r.passed, l.User)
-	stays := i >= 0 && slices.Min(r.passed[i:]) >= key || len(r.passed) > linksMax
+	firstOfCycle := i >= 0 && slices.Min(r.passed[i:]) >= key
+	stays := firstOfCycle || len(r.passed) > linksMax
 	return route{l.Rank, append(slices.Clip(r.passed), key)}, !stays
 }
 
@@ -296,7 +299,9 @@ func (st *step) sendHistory(history *rules.State, l rules.Link, outgoing route, 
 	} else {
 		t = st.s.newHistory(l, history)
 	}
-	t.Counted, t.Imports, t.Late = counted, imports, late
+	t.Counted = counted
+	t.Imports = imports
+	t.Late = late
 	t.Passed = outgoing.passed[:len(outgoing.passed)-1]
 	st.send(t)
 }
@@ -335,7 +340,8 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 // cover.
 func (st *step) mergeHistory(t *rules.Transfer) {
 	s := st.s
-	if t.Recalled && (!s.state.Known() || s.retention > 0 && st.in.At-t.Link.At >= int64(s.retention)) {
+	pastRetention := s.retention > 0 && st.in.At-t.Link.At >= int64(s.retention)
+	if t.Recalled && (!s.state.Known() || pastRetention) {
 		return // it may be a duplicate of history that has expired together with its links
 	}
 	t = t.For(s.set)

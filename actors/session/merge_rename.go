@@ -52,8 +52,11 @@ func (st *step) recordRename(l rules.Link) bool {
 func (st *step) forwardRenamed(at, until int64) {
 	s := st.s
 	ls := s.links()
+	if ls.rename.to == "" || s.inBackfill || at <= ls.latest() {
+		return
+	}
 	pending := func(ref linkRef) bool { return ref.key == s.key && ref.at >= at }
-	if ls.rename.to == "" || s.inBackfill || at <= ls.latest() || s.wait != nil && slices.ContainsFunc(s.wait.awaited, pending) {
+	if s.wait != nil && slices.ContainsFunc(s.wait.awaited, pending) {
 		return
 	}
 	st.await(linkRef{s.key, until})

@@ -44,7 +44,9 @@ func (s *Session) afterOverflow(in *rules.Input, err error) (next rules.Input, o
 		return next, false
 	}
 	next = *in
-	next.Kind, next.Event, next.Traits = rules.TraitsInput, nil, in.AsOversized(why)
+	next.Kind = rules.TraitsInput
+	next.Event = nil
+	next.Traits = in.AsOversized(why)
 	return next, next.Traits != nil
 }
 

@@ -40,14 +40,16 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	if s.lags && !s.recordTraits(p.ev) {
 		return false
 	}
-	at, seq, before, head := s.at, s.seq, s.instants(), p.headOf(s)
+	at, seq := s.at, s.seq
+	before := s.instants()
+	head := p.headOf(s)
 	if head.next <= change.At {
 		return false
 	}
 	if spared {
 		return true
 	}
-	overtaken := s.next <= change.At || s.state.Known() && s.expired(change.At)
+	overtaken := s.next <= change.At || (s.state.Known() && s.expired(change.At))
 	if !p.stepQuietly(s, change) || s.set != change.Rules {
 		return false
 	}
@@ -62,7 +64,8 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	if s.instants() != before || !s.stable(p.ev) || p.headOf(s) != head {
 		return false
 	}
-	if p.stepped = s.encode(p.stepped[:0], revision); bytes.Equal(p.stepped, state) {
+	p.stepped = s.encode(p.stepped[:0], revision)
+	if bytes.Equal(p.stepped, state) {
 		return true
 	}
 	loaded := p.load(state)

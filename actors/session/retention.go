@@ -63,7 +63,9 @@ func (st *step) expireIfSilent() {
 func (st *step) reset() {
 	s := st.s
 	st.ev.Forget()
-	s.userID, s.anonymousID, s.messageIDs, s.linked = "", "", dedupRing{}, nil
+	s.userID, s.anonymousID = "", ""
+	s.messageIDs = dedupRing{}
+	s.linked = nil
 	s.forgetOwnership()
 	if s.state.Enrolled() {
 		s.lastMessageAt = 0 // nothing is left to expire
@@ -74,7 +76,11 @@ func (st *step) reset() {
 // expired reports whether an input at now would find the state expired.
 func (s *Session) expired(now int64) bool {
 	silent := s.RetentionStart()
-	return silent != membership.Never && (s.retention > 0 && now-silent >= int64(s.retention) || s.anonymousExpiry(s.at, now) != membership.Never)
+	if silent == membership.Never {
+		return false
+	}
+	pastRetention := s.retention > 0 && now-silent >= int64(s.retention)
+	return pastRetention || s.anonymousExpiry(s.at, now) != membership.Never
 }
 
 // withOwnDeadlines returns the next deadline, given that of the rules.
@@ -130,7 +136,8 @@ func (s *Session) blankExpiry(last, limit int64) int64 {
 	if s.set.ForgetBlank() == 0 || at > limit || !s.anonymous() || s.hasLastingHeader() {
 		return membership.Never
 	}
-	if at = max(at, s.state.BlankFrom(s.set, s.idle, s.lastMessageAt)); at > limit {
+	at = max(at, s.state.BlankFrom(s.set, s.idle, s.lastMessageAt))
+	if at > limit {
 		return membership.Never
 	}
 	return at
@@ -151,7 +158,8 @@ func (s *Session) fullExpiry(last, limit int64) int64 {
 	if s.set.ForgetAnonymous() == 0 || at > limit || !s.anonymous() {
 		return membership.Never
 	}
-	if at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle)), s.listedUntil(), s.awaitedUntil()); at > limit {
+	at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle)), s.listedUntil(), s.awaitedUntil())
+	if at > limit {
 		return membership.Never
 	}
 	return at
@@ -181,7 +189,10 @@ func (s *Session) awaitedUntil() int64 {
 
 // withAnonymousExpiry returns the next deadline, given the one that ignores this expiry.
 func (s *Session) withAnonymousExpiry(next int64) int64 {
-	if s.set.ForgetAnonymous() == 0 || next == membership.Never && !s.state.Enrolled() && s.state.FreeSince(s.set) != membership.Never {
+	if s.set.ForgetAnonymous() == 0 {
+		return next
+	}
+	if next == membership.Never && !s.state.Enrolled() && s.state.FreeSince(s.set) != membership.Never {
 		return next
 	}
 	return min(next, s.fullExpiry(s.at, next))

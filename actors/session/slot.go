@@ -26,7 +26,8 @@ func (st *step) applySlots(t *rules.Transfer) {
 	for _, slot := range t.Slots {
 		used, held := s.usage(slot.Channel, slot.Message, st.in.At)
 		o.slots = slices.DeleteFunc(o.slots, func(old rules.Slot) bool {
-			return old.Until <= st.in.At || old.Channel == slot.Channel && old.Message == slot.Message
+			sameSlot := old.Channel == slot.Channel && old.Message == slot.Message
+			return old.Until <= st.in.At || sameSlot
 		})
 		if slot.Until > st.in.At && (held || used < t.Limit) {
 			o.slots = append(o.slots, slot)

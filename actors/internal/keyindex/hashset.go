@@ -30,7 +30,8 @@ func (s *HashSet) slot(hash uint32) *uint32 {
 	// The multiplication mixes the bits: the keys of one partition share their lowest ones.
 	i := uint64(hash*0x9e3779b1) * uint64(len(s.slots)) >> 32
 	for s.slots[i] != 0 && s.slots[i] != hash {
-		if i++; i == uint64(len(s.slots)) {
+		i++
+		if i == uint64(len(s.slots)) {
 			i = 0
 		}
 	}

@@ -27,7 +27,8 @@ func (l *List) Push(key string) {
 // Pop removes and returns the oldest key. The list must not be empty.
 func (l *List) Pop() string {
 	first := l.chunks[0]
-	if l.chunks[0] = first[packedLen(first):]; len(l.chunks[0]) == 0 {
+	l.chunks[0] = first[packedLen(first):]
+	if len(l.chunks[0]) == 0 {
 		l.chunks[0] = nil
 		l.chunks = l.chunks[1:]
 	}

@@ -83,7 +83,10 @@ type timerHeap[T Owner[T]] []timerSlot[T]
 func (h timerHeap[T]) Len() int { return len(h) }
 
 func (h timerHeap[T]) Less(i, j int) bool {
-	return h[i].queued < h[j].queued || h[i].queued == h[j].queued && h[i].owner.Before(h[j].owner)
+	if h[i].queued != h[j].queued {
+		return h[i].queued < h[j].queued
+	}
+	return h[i].owner.Before(h[j].owner)
 }
 
 func (h timerHeap[T]) Swap(i, j int) {

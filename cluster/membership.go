@@ -78,8 +78,8 @@ type peerState struct {
 // inheritDisconnect carries a reported disconnect over to a newer observation, because a heartbeat from the
 // closed connection may be delivered after the report.
 func (s *peerState) inheritDisconnect(was *peerState) {
-	if was.disconnected && (s.revision == was.revision ||
-		s.peer.ClientID != 0 && s.peer.ClientID == was.peer.ClientID && s.peer.ServerID == was.peer.ServerID) {
+	sameConnection := s.peer.ClientID != 0 && s.peer.ClientID == was.peer.ClientID && s.peer.ServerID == was.peer.ServerID
+	if was.disconnected && (s.revision == was.revision || sameConnection) {
 		s.disconnectedAt, s.disconnected = was.disconnectedAt, true
 	}
 }
@@ -182,7 +182,10 @@ func (r *membership) promote(now time.Duration, revision uint64) {
 		return
 	}
 	old, listed := r.peers, r.pending.peers
-	r.peers, r.pending, r.synced, r.changed = listed, nil, true, true
+	r.peers = listed
+	r.pending = nil
+	r.synced = true
+	r.changed = true
 	for name, was := range old {
 		is, ok := listed[name]
 		if ok {
@@ -295,7 +298,9 @@ func (r *membership) advance(now time.Duration) []effect {
 		effects = append(effects, readSelf{})
 	}
 	if !r.beating && !r.mustRead && (r.beatNow || now-r.sent >= r.lease/beatsPerLease) {
-		r.beating, r.beatNow, r.sent = true, false, now
+		r.beating = true
+		r.beatNow = false
+		r.sent = now
 		r.self.Beat++
 		effects = append(effects, heartbeat{peer: r.self, expected: r.revision, sent: now})
 	}

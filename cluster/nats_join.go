@@ -219,7 +219,9 @@ func (v *nameWaiter) observe(m change, now, lease time.Duration) error {
 		v.expected = m.revision
 		return nil
 	case m.revision != v.revision:
-		v.revision, v.since, v.reads = m.revision, now, 0
+		v.revision = m.revision
+		v.since = now
+		v.reads = 0
 		return errAlive
 	}
 	v.reads++

@@ -145,7 +145,10 @@ func AwaitChange(ctx context.Context, nc *nats.Conn, change *bus.Change) (*Clust
 func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus) bool) (*ClusterStatus, error) {
 	for attempt := 0; ; attempt++ {
 		s, err := Status(ctx, nc)
-		if errors.Is(err, ErrNobody) || errors.Is(err, nats.ErrPermissionViolation) || err == nil && reached(s) {
+		if err == nil && reached(s) {
+			return s, nil
+		}
+		if errors.Is(err, ErrNobody) || errors.Is(err, nats.ErrPermissionViolation) {
 			return s, err
 		}
 		if err := retry.Sleep(ctx, retry.Backoff(attempt, retryDelay, 5*retryDelay)); err != nil {

@@ -227,7 +227,9 @@ func (n *Node) run(ctx context.Context) {
 }
 
 func (n *Node) logRecovery() {
-	s, serving, upgrade := n.Status(), 0, actors.UpgradeStatus{}
+	s := n.Status()
+	serving := 0
+	var upgrade actors.UpgradeStatus
 	for _, p := range s.Partitions {
 		if p.State == "serving" {
 			serving++

@@ -40,7 +40,8 @@ func (n *Node) watchStreams(ctx context.Context) {
 			missed = 0
 			continue
 		}
-		if missed++; missed == missedMax {
+		missed++
+		if missed == missedMax {
 			n.fail(err)
 			return
 		}
@@ -73,7 +74,8 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 				continue
 			}
 			purged := now.Purged(stored)
-			if stored = now; !purged {
+			stored = now
+			if !purged {
 				continue
 			}
 			n.sawLoss.Store(true)

@@ -175,7 +175,11 @@ func (n *Node) blockedByStored(ctx context.Context, documents *control.Documents
 	}
 	references := documents.References()
 	for _, key := range references {
-		if past, err := n.conn.Definitions().Versions(ctx, key, 0, 1); err != nil || len(past.Versions) == 0 && past.Next == 0 {
+		past, err := n.conn.Definitions().Versions(ctx, key, 0, 1)
+		if err != nil {
+			return false
+		}
+		if len(past.Versions) == 0 && past.Next == 0 {
 			return false // it never existed
 		}
 	}

@@ -59,7 +59,8 @@ type retentionChange struct {
 // planRetention completes the configured retention with the installation's, and checks it.
 func (n *Node) planRetention(ctx context.Context, plan *bus.InstallPlan, upgrade bool) (retentionChange, error) {
 	manifest, err := n.conn.Definitions().Manifest(ctx)
-	if errors.Is(err, bus.ErrNotInstalled) || err == nil && manifest.Revision == 0 {
+	noRevision := err == nil && manifest.Revision == 0
+	if errors.Is(err, bus.ErrNotInstalled) || noRevision {
 		manifest.ForgetAnonymous = plan.After.ForgetAnonymous
 	} else if err != nil {
 		return retentionChange{}, err

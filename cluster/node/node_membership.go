@@ -148,7 +148,8 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 		if retry.Sleep(ctx, delay) != nil {
 			return ctx.Err()
 		}
-		switch cause = n.join(ctx); {
+		cause = n.join(ctx)
+		switch {
 		case cause == nil:
 			n.log.Info("rejoined the cluster", "member", n.config.Name)
 			return nil
@@ -200,7 +201,9 @@ func (n *Node) settled(m *memberTerm) bool {
 	for _, p := range m.actors.Status().Partitions {
 		taken[p.Partition] = true
 	}
-	self, owners, late := m.member.Name(), m.member.Owners(), time.Since(*serving) > settleMax
+	self := m.member.Name()
+	owners := m.member.Owners()
+	late := time.Since(*serving) > settleMax
 	for p, name := range placement.Assign(owners, names) {
 		others := owners[p] != self && slices.Contains(names, owners[p])
 		if name == self && !taken[p] && (!others || !late) {

@@ -95,7 +95,7 @@ func (s *services) erasureRoute() ownerRoute {
 		switch err := json.Unmarshal(body, &r); {
 		case err == nil && r.Spare != nil:
 			return s.spareQuery(r.Spare)
-		case err != nil || r.Lift == "" && len(r.Erase) == 0:
+		case err != nil, r.Lift == "" && len(r.Erase) == 0: // read it as a keyRequest
 			return keyRoute("forget", requestedKey, func(ctx context.Context, n *actors.Node, user *keyRequest) (any, error) {
 				if _, errs := s.eraseUsers(ctx, n, []membership.UserKey{user.Key}); errs[0] != nil {
 					return nil, errs[0]
@@ -268,7 +268,9 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 	for i, key := range keys {
 		job.note(key, results[i], errs[i])
 	}
-	job.running, job.ended, job.err = nil, time.Now(), err
+	job.running = nil
+	job.ended = time.Now()
+	job.err = err
 }
 
 // eraseUsers erases keys of this node, and waits until their owned entities are erased too. It returns each
@@ -285,7 +287,8 @@ func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []member
 		all.Go(func() {
 			user := new(actors.Inspection)
 			if entities {
-				if user, errs[i] = n.Inspect(ctx, key); errs[i] != nil {
+				user, errs[i] = n.Inspect(ctx, key)
+				if errs[i] != nil {
 					return
 				}
 			}

@@ -57,7 +57,8 @@ func (s *services) resolveMergeJSON(ctx context.Context, q ownerQuery, answer js
 	if err != nil {
 		return nil, err
 	}
-	if delete(fields, name); holder != "" {
+	delete(fields, name)
+	if holder != "" {
 		if fields[name], err = json.Marshal(holder); err != nil {
 			return nil, err
 		}
@@ -118,7 +119,9 @@ func (s *services) addMergedEvents(ctx context.Context, t *journal.Timeline, use
 				t.Unanswered = append(t.Unanswered, key)
 				continue
 			}
-			known[key], others, of = other, append(others, other), append(of, other)
+			known[key] = other
+			others = append(others, other)
+			of = append(of, other)
 		}
 	}
 	links := func(key membership.UserKey) ([]rules.Link, int64, error) {

@@ -65,7 +65,8 @@ func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Fo
 			return err
 		}
 		tell(all)
-		if r.Done = all.Done; all.Done == all.Of {
+		r.Done = all.Done
+		if all.Done == all.Of {
 			return nil
 		}
 	}

@@ -129,7 +129,9 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 func (s *services) contact(ctx context.Context, r *destination.RecipientRequest, key membership.UserKey) (*contact, error) {
 	q := session.ContactQuery{Audience: r.Require, Attributes: r.Attributes, Channel: r.Channel, Message: r.Message}
 	if p := r.Policy; p != nil {
-		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
+		q.Address = p.Address.Trait
+		q.Consent = p.Consent
+		q.Exclude = p.Exclude
 		q.Notes, q.AllAddresses = unregisteredChannel, r.Entity
 		q.Zone = p.ZoneTrait()
 	}

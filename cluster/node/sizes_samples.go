@@ -49,7 +49,8 @@ const (
 // add appends a sample time, and returns how the series' values must be compacted.
 func (l *sampleTimes) add(now time.Time, most time.Duration) compaction {
 	how := keepAll
-	switch l.step = max(l.step, stepMin); {
+	l.step = max(l.step, stepMin)
+	switch {
 	case len(l.At) < samplesMax:
 	case l.step >= most:
 		how = dropFirst

@@ -116,7 +116,9 @@ func (t *Trend) add(now time.Time, c *AllCounts, seen uint64) {
 			p.Audiences[key] = curve
 		} else {
 			curve.Size = compact(curve.Size, how, func(_, later int) int { return later })
-			curve.Entered, curve.Exited, curve.Timed = compact(curve.Entered, how, sum), compact(curve.Exited, how, sum), compact(curve.Timed, how, sum)
+			curve.Entered = compact(curve.Entered, how, sum)
+			curve.Exited = compact(curve.Exited, how, sum)
+			curve.Timed = compact(curve.Timed, how, sum)
 		}
 		last, known := t.before(key)
 		curve.Size = append(curve.Size, counted.Members)

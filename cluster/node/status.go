@@ -148,7 +148,9 @@ func (s *ClusterStatus) Reached(change *bus.Change) (active, applied bool) {
 		p := &s.Partitions[i]
 		whole, ahead := p.Revision >= change.Revision, change.Ahead && p.Stopped >= change.Revision
 		active = active && (whole || ahead)
-		applied = applied && (whole && (p.Applying == 0 || p.Applying > change.Revision) || ahead && !p.Stopping)
+		wholeApplied := whole && (p.Applying == 0 || p.Applying > change.Revision)
+		aheadApplied := ahead && !p.Stopping
+		applied = applied && (wholeApplied || aheadApplied)
 	}
 	return active, applied
 }
@@ -254,7 +256,8 @@ func clusterStatus(name string, peers []cluster.Peer, report []*nodeReport, reco
 	for i := range peers {
 		member := memberOf(&peers[i], report[i], records)
 		s.Members = append(s.Members, member)
-		s.Ready = s.Ready && (member.Ready && member.Leased || member.Leaving)
+		available := member.Ready && member.Leased
+		s.Ready = s.Ready && (available || member.Leaving)
 		if report[i] == nil {
 			continue
 		}
@@ -295,9 +298,17 @@ func memberOf(p *cluster.Peer, report *nodeReport, records []cluster.Ownership) 
 		}
 		return m
 	}
-	m.Answers, m.Ready, m.Leased, m.Rejoins = true, report.Ready, report.Leased, report.Rejoins
-	m.Version, m.Evaluation, m.Uptime = report.Version, report.Evaluation, report.Uptime
-	m.Partitions, m.Sessions, m.Rates, m.HandOver = len(report.Partitions), report.Total.Sessions, report.Rates, report.LastHandOver
+	m.Answers = true
+	m.Ready = report.Ready
+	m.Leased = report.Leased
+	m.Rejoins = report.Rejoins
+	m.Version = report.Version
+	m.Evaluation = report.Evaluation
+	m.Uptime = report.Uptime
+	m.Partitions = len(report.Partitions)
+	m.Sessions = report.Total.Sessions
+	m.Rates = report.Rates
+	m.HandOver = report.LastHandOver
 	m.DiskUsed, m.DiskFree = report.DiskUsed, report.DiskFree
 	m.IndexMemory = report.IndexMemory
 	return m

@@ -119,7 +119,8 @@ func latencyOf(reports []latencyReport) *Latency {
 	quantile := func(share float64) float64 {
 		below := uint64(0)
 		for i, n := range sum {
-			if below += n; float64(below) >= share*float64(l.Of) {
+			below += n
+			if float64(below) >= share*float64(l.Of) {
 				return float64(bucketLimit(i).Microseconds()) / 1000
 			}
 		}

@@ -82,7 +82,8 @@ func updateFor(c *audience.Comparison, member bool) (map[string]any, bool) {
 // eventFor generates an event that matches m. It returns false if it cannot.
 func eventFor(m *audience.Match) (map[string]any, bool) {
 	body := map[string]any{"type": audience.CallTypes()[m.Call]}
-	if m.CEL != "" || len(m.Names) == 0 && m.Call <= audience.Screen || m.Call > audience.Identify {
+	lacksName := len(m.Names) == 0 && m.Call <= audience.Screen
+	if m.CEL != "" || lacksName || m.Call > audience.Identify {
 		return nil, false
 	}
 	if len(m.Names) > 0 {

@@ -76,7 +76,8 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		full.took += timeDecoding(with, tried) // an event looks its row up when it is decoded
 		bare.took += timeDecoding(without, tried)
 	}
-	if c.Events, c.People = full.events, full.users; c.Events > 0 {
+	c.Events, c.People = full.events, full.users
+	if c.Events > 0 {
 		c.Nanoseconds = max(0, float64(full.took-bare.took)/float64(c.Events))
 		c.Bytes = max(0, float64(full.size-bare.size)/float64(max(1, c.People)))
 		c.Changes = 2000 * float64(full.changes) / float64(c.Events)
@@ -138,7 +139,8 @@ func measureCost(set *rules.RuleSet, config session.Config, messages []dryrun.Me
 				t.events++
 			}
 		}
-		if t.took = time.Since(began); round > 0 {
+		t.took = time.Since(began)
+		if round > 0 {
 			t.took = min(t.took, out.took)
 		}
 		t.users = run.Keys()

@@ -134,7 +134,9 @@ func (v *Preview) extrapolate(ctx context.Context, part *Forecast, report func(*
 		}
 	}
 	part.scale(float64(part.Of) / float64(part.Done))
-	part.Done, part.Rough, part.Messages = part.Of, true, nil
+	part.Done = part.Of
+	part.Rough = true
+	part.Messages = nil
 	report(part)
 	return nil
 }

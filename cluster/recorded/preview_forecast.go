@@ -97,7 +97,10 @@ func (f *Forecast) of(key membership.AudienceKey) *Moves {
 func (f *Forecast) scale(by float64) {
 	all := func(n int) int { return int(math.Round(by * float64(n))) }
 	for _, m := range f.Audiences {
-		m.Members, m.Enter, m.Leave, m.Delayed = all(m.Members), all(m.Enter), all(m.Leave), all(m.Delayed)
+		m.Members = all(m.Members)
+		m.Enter = all(m.Enter)
+		m.Leave = all(m.Leave)
+		m.Delayed = all(m.Delayed)
 		m.Return = all(m.Return)
 	}
 	for i, r := range f.Recipients {
@@ -138,7 +141,9 @@ func (f *Forecast) Add(other *Forecast) {
 	}
 	for key, m := range other.Audiences {
 		all := f.of(key)
-		all.Members, all.Enter, all.Leave = all.Members+m.Members, all.Enter+m.Enter, all.Leave+m.Leave
+		all.Members += m.Members
+		all.Enter += m.Enter
+		all.Leave += m.Leave
 		all.Delayed += m.Delayed
 		all.Return += m.Return
 	}

@@ -88,7 +88,12 @@ func (s *distribution) of(run *dryrun.Run, now int64) [][2]float64 {
 		}
 		whole := func(met bool) bool {
 			next := 0
-			return evalTree(s.when, &next, func(i int) bool { return i == s.at && met || i != s.at && in[probe(i)] })
+			return evalTree(s.when, &next, func(i int) bool {
+				if i == s.at {
+					return met
+				}
+				return in[probe(i)]
+			})
 		}
 		if whole(true) == whole(false) {
 			return

@@ -160,8 +160,11 @@ func (re *Replay) seed(ctx context.Context, pl *replay.Player, p int, users sele
 	r := re.installation
 	whole := r.source(p, bus.Range{})
 	horizon, err := r.logs.Horizon(ctx, p)
-	if err != nil || users.keys == nil && horizon.Seq == 1 {
+	if err != nil {
 		return whole, err
+	}
+	if users.keys == nil && horizon.Seq == 1 {
+		return whole, nil
 	}
 	checkpoint, err := r.checkpoint(ctx, p) // first: the snapshots cover at least this much
 	if err != nil {

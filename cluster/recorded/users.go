@@ -102,7 +102,9 @@ func (r *Installation) snapshots(ctx context.Context, p int, keys keySet, each f
 	err = r.records(ctx, p, keys, func(m *jetstream.RawStreamMsg) error {
 		name, named := layout.Key(m.Subject)
 		key := membership.UserKey(name)
-		if !named || address.IsKey(key) || len(m.Data) == 0 || seen[key] || keys != nil && !keys[key] {
+		isSnapshot := named && !address.IsKey(key) && len(m.Data) > 0
+		wanted := keys == nil || keys[key]
+		if !isSnapshot || !wanted || seen[key] {
 			return nil
 		}
 		if _, gone := erased.Covers(key, m.Data); gone {

@@ -98,7 +98,8 @@ func (o Options) documents() (*control.Documents, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the definitions: %w", err)
 	}
-	if maps.Copy(files, o.Files); len(files) == 0 {
+	maps.Copy(files, o.Files)
+	if len(files) == 0 {
 		return nil, nil
 	}
 	return Kinds().ParseChange(files)

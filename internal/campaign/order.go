@@ -31,7 +31,9 @@ func (p *Policy) Guest(key membership.UserKey, entity *session.Contact, path []*
 	// The guest's id now stands for the holder: a vendor could join the two, or report an unsubscribe under it.
 	to.AnonymousID = string(key)
 	to.Address, to.Member = entity.Address, holder.Member
-	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
+	to.Consents = entity.Consents
+	to.OptedOut = entity.OptedOut
+	to.GrantedAt = entity.GrantedAt
 	for _, c := range path {
 		to.Excluded = to.Excluded || c.Excluded
 		to.Zone = cmp.Or(to.Zone, c.Zone) // a sign-in has moved the device's traits

@@ -305,8 +305,9 @@ func (o *openEntries) check(ctx context.Context, e *openEntry) {
 	if err == nil && v.skip == "" {
 		v, err = s.filter.beforeAttempt(ctx, d)
 	}
+	undecided := v.send == nil && v.skip == ""
 	switch {
-	case err != nil || v.send == nil && v.skip == "":
+	case err != nil || undecided:
 		if err != nil && r != nil && ctx.Err() == nil {
 			s.warn(d, err)
 		}

@@ -100,7 +100,8 @@ func (o *TestOptions) address(cfg *preset.Config) error {
 	}
 	listed := cfg.Policy.TestAddresses
 	to := cmp.Or(o.SendTo, cmp.Or(listed...), "ADDRESS")
-	if o.Key != "" || !o.DryRun && !slices.Contains(listed, to) { // a vendor would give the key's profile the test address
+	sendsToUnlisted := !o.DryRun && !slices.Contains(listed, to)
+	if o.Key != "" || sendsToUnlisted { // a vendor would give the key's profile the test address
 		return control.Refusef(control.CodeInvalid, "a test on channel %s is an invented entry, and goes only to the test_addresses that an administrator has listed: %q", cfg.Channel, listed)
 	}
 	value, usable := cfg.Policy.Usable(to)

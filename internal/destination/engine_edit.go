@@ -107,7 +107,8 @@ func (s *subscription) dropStrays(ctx context.Context) {
 	for i, d := range held {
 		outcomes[i] = outcome{delivery: d, skip: skipIgnored}
 	}
-	if s.completeNow(ctx, outcomes); ctx.Err() != nil {
+	s.completeNow(ctx, outcomes)
+	if ctx.Err() != nil {
 		return
 	}
 	s.strays.mu.Lock()

@@ -62,7 +62,9 @@ func (s *scheduler) gather(p *plan, now time.Time) {
 		d.gathered = true // also if it is sent, so that the halves of a failed batch stay apart
 	}
 	if !full && !urgent && now.Before(s.gatherUntil) {
-		p.members, p.send, p.items = p.send, nil, nil
+		p.members = p.send
+		p.send = nil
+		p.items = nil
 	}
 }
 

@@ -40,7 +40,8 @@ func await(d *delivery, limit time.Duration, fallback verdict) verdict {
 		d.waitingSince = time.Now()
 	}
 	waited := time.Since(d.waitingSince)
-	if waited >= limit || time.Since(d.stored) > 4*mergeWindow && limit <= mergeWait {
+	tooOldToWait := limit <= mergeWait && time.Since(d.stored) > 4*mergeWindow
+	if waited >= limit || tooOldToWait {
 		return fallback
 	}
 	return verdict{wait: min(max(waited, 20*time.Millisecond), limit-waited, time.Second)}
@@ -96,7 +97,7 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 		return await(d, mergeWait, send), nil
 	case exit == nil:
 		return await(d, entryWait, send), nil
-	case exit.UserID != "" || !f.cfg.KnownOnly && f.outcomes == nil:
+	case exit.UserID != "", !f.cfg.KnownOnly && f.outcomes == nil:
 		return verdict{skip: SkipMerged}, nil
 	}
 	return f.afterGuest(ctx, d, exit)
@@ -108,8 +109,10 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 	send, merged := verdict{send: d.record}, verdict{skip: SkipMerged}
 	original, err := f.beforeChanges(ctx, query{Seq: exit.predecessor})
 	switch {
-	case err != nil || original == nil && !f.cfg.KnownOnly:
+	case err != nil:
 		return merged, err
+	case original == nil && !f.cfg.KnownOnly:
+		return merged, nil
 	case original == nil:
 		return send, nil
 	case !f.cfg.KnownOnly:

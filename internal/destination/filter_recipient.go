@@ -125,7 +125,9 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record, revi
 		case to.Skip != "":
 			return verdict{skip: to.Skip, optedOut: to.OptedOut, incomplete: to.Incomplete}, nil
 		}
-		v.to, userID, zone = to, to.UserID, to.Zone
+		v.to = to
+		userID = to.UserID
+		zone = to.Zone
 	}
 	if f.cfg.KnownOnly && entry.Scope != "" && userID == "" {
 		return verdict{skip: SkipAnonymous}, nil
@@ -135,7 +137,10 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record, revi
 
 // address gives an entity's entry the IDs of its current owner, who may have signed in or changed since.
 func (to *Recipient) address(t *usher.Transition) error {
-	if t.Scope == "" || to.UserID == t.UserID && to.AnonymousID == t.AnonymousID {
+	if t.Scope == "" {
+		return nil
+	}
+	if to.UserID == t.UserID && to.AnonymousID == t.AnonymousID {
 		return nil
 	}
 	var fields map[string]json.RawMessage
@@ -147,7 +152,8 @@ func (to *Recipient) address(t *usher.Transition) error {
 		return err
 	}
 	for name, id := range map[string]string{"userId": to.UserID, "anonymousId": to.AnonymousID} {
-		if delete(fields, name); id != "" {
+		delete(fields, name)
+		if id != "" {
 			fields[name], _ = json.Marshal(id) // text always encodes
 		}
 	}

@@ -106,7 +106,8 @@ func sweepRemovalsOf(ctx context.Context, stream jetstream.Stream, name string) 
 	}
 	for {
 		m, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(subject.Removals(name)))
-		if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && m.Sequence >= needed && time.Since(m.Time) < removalKept {
+		stillKept := err == nil && m.Sequence >= needed && time.Since(m.Time) < removalKept
+		if errors.Is(err, jetstream.ErrMsgNotFound) || stillKept {
 			return nil
 		}
 		if err == nil {

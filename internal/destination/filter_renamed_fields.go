@@ -195,8 +195,12 @@ func (n *renamer) reader(read reader) reader {
 // uncarried returns the address field that a transition's version lacks under any name, if that
 // explains why it has no address. An entry without data was never sent, so its exit is not due.
 func (n *renamer) uncarried(ctx context.Context, r *record) (name string, err error) {
+	if n == nil {
+		return "", nil
+	}
 	exit := r.Type == usher.Exited
-	if r = cmp.Or(r.entry, r); n == nil || exit && len(r.carried()) == 0 {
+	r = cmp.Or(r.entry, r)
+	if exit && len(r.carried()) == 0 {
 		return "", nil
 	}
 	some := false

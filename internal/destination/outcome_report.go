@@ -56,7 +56,10 @@ func (s *Service) OutcomesOf(ctx context.Context, of *audience.Definition) ([]Ou
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(d *stored) bool {
-		return d.invalid != nil || !d.follows(of.Audience) || of.Scope != "" && d.Destination.Audience == usher.AllAudiences
+		if d.invalid != nil || !d.follows(of.Audience) {
+			return true
+		}
+		return of.Scope != "" && d.Destination.Audience == usher.AllAudiences
 	})
 	outcomes, wait := make([]Outcomes, len(all)), time.Duration(0)
 	for i, d := range all {
@@ -93,7 +96,8 @@ func (o *Outcomes) Each(ctx context.Context, entries []Entry, visit func(entry i
 			loaded = p
 		}
 		j, found := slices.BinarySearchFunc(page, logEntry{seq: e.Seq}, bySequence)
-		switch found = found && page[j].at == e.At; {
+		found = found && page[j].at == e.At
+		switch {
 		case found && page[j].isDeferred() && e.Left: // as the morning's check will find
 			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: SkipLeft})
 		case found && page[j].isDeferred():

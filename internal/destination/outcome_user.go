@@ -67,10 +67,14 @@ func (d *stored) delivery(r *record) Delivery {
 func (d *stored) settled(r *record, e *logEntry, now time.Time) Delivery {
 	v := d.delivery(r)
 	if e.isDeferred() {
-		v.Reason, v.DueAt, v.Zone = e.Reason, time.UnixMilli(e.Morning).UTC(), e.Zone
+		v.Reason = e.Reason
+		v.DueAt = time.UnixMilli(e.Morning).UTC()
+		v.Zone = e.Zone
 		return v
 	}
-	v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
+	v.Outcome = e.Outcome
+	v.Reason = e.Reason
+	v.SettledAt = time.UnixMilli(e.settled).UTC()
 	v.Deferred = e.Nights > 0
 	if until := d.openRule(now).until(e); until > 0 {
 		v.OpenUntil = time.UnixMilli(until).UTC()
@@ -185,7 +189,8 @@ func readable(messages []*leader.Message) (records []*record) {
 // deliveriesTo returns the outcomes of the transitions that concern a destination.
 func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*record) ([]Delivery, error) {
 	own := slices.DeleteFunc(slices.Clone(transitions), func(r *record) bool { return !d.follows(r.Audience) })
-	if own = own[:min(len(own), deliveriesMax)]; len(own) == 0 {
+	own = own[:min(len(own), deliveriesMax)]
+	if len(own) == 0 {
 		return nil, nil
 	}
 	at, err := positionOf(ctx, s.js, d)

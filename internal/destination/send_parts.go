@@ -40,7 +40,8 @@ func (d *delivery) nextPart(item preset.Item) (preset.Item, bool) {
 		if n == partEnded {
 			continue
 		}
-		if p.open++; n == 0 {
+		p.open++
+		if n == 0 {
 			p.untried++
 		}
 		if next < 0 || n < p.requests[item.Parts[next].Address] {
@@ -50,7 +51,9 @@ func (d *delivery) nextPart(item preset.Item) (preset.Item, bool) {
 	if next < 0 {
 		return item, false
 	}
-	p.current, p.open, p.untried = item.Parts[next].Address, p.open-1, max(p.untried-1, 0)
+	p.current = item.Parts[next].Address
+	p.open--
+	p.untried = max(p.untried-1, 0)
 	return item.Split()[next], true
 }
 
@@ -64,7 +67,8 @@ func (s *scheduler) judgePart(batch []*delivery, result *preset.Result, started 
 	p.requests[p.current]++
 	if p.untried > 0 && (result.Outcome == preset.Retry || result.Outcome == preset.Throttled) {
 		// The other addresses do not wait for this one's retry.
-		if p.retryAt = now.Add(max(retryWaitMin, result.RetryAfter)); result.Outcome == preset.Retry {
+		p.retryAt = now.Add(max(retryWaitMin, result.RetryAfter))
+		if result.Outcome == preset.Retry {
 			s.tally.fail(result)
 		} else {
 			s.tally.throttle()
@@ -77,7 +81,9 @@ func (s *scheduler) judgePart(batch []*delivery, result *preset.Result, started 
 		return nil
 	}
 	p.requests[p.current] = partEnded
-	p.reached = p.reached || ended[0].skip == "" && ended[0].failure == ""
+	if ended[0].skip == "" && ended[0].failure == "" {
+		p.reached = true
+	}
 	if p.ending.failure == "" {
 		p.ending = ended[0]
 	}

@@ -77,7 +77,9 @@ type Service struct {
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
-	s.id, s.self, s.jobs = rand.Text(), cfg.Self, newNodeJobs()
+	s.id = rand.Text()
+	s.self = cfg.Self
+	s.jobs = newNodeJobs()
 	s.redriven = redriven{publish: s.announce, until: make(map[uint64]time.Time)}
 	s.waiting.counts = make(map[string]*waitingCount)
 	if s.self == nil {
@@ -117,13 +119,19 @@ type stored struct {
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
 	d = &stored{Config: Config{host: s.host, redriven: &s.redriven, service: s, rule: r.Rule, control: s.control}}
-	d.version, d.updated, d.position, d.reach = r.Version, r.Updated, r.Position(), r.Reach
+	d.version = r.Version
+	d.updated = r.Updated
+	d.position = r.Position()
+	d.reach = r.Reach
 	channel, err := s.channelOf(ctx, r.Channel)
 	if err != nil {
 		return nil, err
 	}
 	d.Destination, d.invalid = s.parsed.parse(r, channel.Spec)
-	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
+	d.Destination.Name = r.Name
+	d.Created = r.Created
+	d.Since = r.Created
+	d.Logger = s.log
 	d.needs = triggerNeeds{require: d.Destination.Require, all: slices.Concat(r.Needs, channel.Needs)}
 	if !r.Start.IsZero() && d.Destination.Mode != preset.Trigger {
 		d.Since = r.Start

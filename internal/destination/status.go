@@ -98,7 +98,8 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 	}
 	in := &inspector{js: js, stream: stream.CachedInfo().State, consumers: make(map[string]*jetstream.ConsumerInfo)}
 	in.gaps = sync.OnceValue(func() *intake.State { return intake.Read(ctx, js, in.now) })
-	if in.count, in.now = stream.CachedInfo().State.Consumers, stream.CachedInfo().TimeStamp; in.count == 0 {
+	in.count, in.now = stream.CachedInfo().State.Consumers, stream.CachedInfo().TimeStamp
+	if in.count == 0 {
 		return in, nil
 	}
 	list := stream.ListConsumers(ctx)
@@ -119,7 +120,8 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 // consumer returns a destination's consumer, or nil if it has none. A cluster's list leaves out the consumers
 // that are electing a leader, so only a complete list shows that one does not exist.
 func (in *inspector) consumer(ctx context.Context, durable string) (info *jetstream.ConsumerInfo, err error) {
-	if info = in.consumers[durable]; info != nil || in.listed >= in.count {
+	info = in.consumers[durable]
+	if info != nil || in.listed >= in.count {
 		return info, nil
 	}
 	c, err := in.js.Consumer(ctx, subject.StreamTransitions, durable)
@@ -154,7 +156,8 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 		if err := in.fill(ctx, &s, info); err != nil {
 			return nil, err
 		}
-		if s.Restored = s.State == StatePaused; s.Restored {
+		s.Restored = s.State == StatePaused
+		if s.Restored {
 			s.Problem = webhookRestoreAdvice
 		}
 		all = append(all, s)
@@ -173,7 +176,8 @@ func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.Consum
 	if catalog.Unattended(info) {
 		s.State = StateStopped
 	}
-	if s.Pending = info.NumPending + uint64(info.NumAckPending); s.Pending > 0 {
+	s.Pending = info.NumPending + uint64(info.NumAckPending)
+	if s.Pending > 0 {
 		oldest, err := in.oldestPending(ctx, info)
 		if err != nil {
 			return err

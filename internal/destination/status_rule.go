@@ -49,7 +49,9 @@ func (s *Status) addRule(all control.Definitions) {
 	default:
 		return
 	}
-	s.State, s.Starting, s.rulePaused = StatePaused, false, true
+	s.State = StatePaused
+	s.Starting = false
+	s.rulePaused = true
 	s.Problem = cmp.Or(s.Problem, problem)
 }
 

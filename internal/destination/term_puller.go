@@ -97,7 +97,8 @@ func (p *puller) run(ctx context.Context) error {
 	closed := whenClosed(sub)
 	for n := 0; ; n++ {
 		next := pullEvery
-		if p.guard.BeforePull(ctx); ctx.Err() == nil {
+		p.guard.BeforePull(ctx)
+		if ctx.Err() == nil {
 			next = p.pull(inbox + strconv.Itoa(n))
 		}
 		sent := time.Now()

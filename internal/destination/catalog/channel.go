@@ -202,8 +202,12 @@ func join(campaign, channel preset.Config) (preset.Config, error) {
 		nested = map[string]any{name: nested}
 	}
 	cfg := channel
-	cfg.Name, cfg.Channel, cfg.Audience = campaign.Name, channel.Name, campaign.Audience
-	cfg.Require, cfg.KnownOnly, cfg.MaxAge = campaign.Require, campaign.KnownOnly, campaign.MaxAge
+	cfg.Name = campaign.Name
+	cfg.Channel = channel.Name
+	cfg.Audience = campaign.Audience
+	cfg.Require = campaign.Require
+	cfg.KnownOnly = campaign.KnownOnly
+	cfg.MaxAge = campaign.MaxAge
 	cfg.Map, cfg.Address = nested.(map[string]any), []string{"map." + field}
 	mapping.Merge(cfg.Map, channel.Map)
 	fixed := slices.Collect(maps.Keys(cfg.Map))

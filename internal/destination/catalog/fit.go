@@ -200,7 +200,9 @@ func (f *fitter) checkRead(formula *mapping.Formula, read mapping.Read) {
 		}
 	}
 	field, name := strings.Join(formula.Path, "."), audience.ClipWord(read.Name)
-	if len(lacking) == len(f.audiences) || len(lacking) > 0 && !read.Optional {
+	carriedByNone := len(lacking) == len(f.audiences)
+	lacksRequired := len(lacking) > 0 && !read.Optional
+	if carriedByNone || lacksRequired {
 		remedy := "add it to carry, or correct the formula"
 		if nearest := audience.NearestWord(read.Name, known); nearest != "" {
 			remedy = fmt.Sprintf("carry has %q: use one name in both places", nearest)

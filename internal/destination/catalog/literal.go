@@ -48,7 +48,8 @@ func secretInURL(template string) bool {
 	host, _, _ := strings.Cut(address, "/")
 	if at := strings.LastIndexByte(host, '@'); at >= 0 {
 		user, password, _ := strings.Cut(host[:at], ":")
-		if isLiteral(password) || password == "" && isLiteral(user) {
+		userIsSecret := password == "" && isLiteral(user)
+		if isLiteral(password) || userIsSecret {
 			return true
 		}
 	}

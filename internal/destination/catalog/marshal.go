@@ -71,8 +71,13 @@ func Marshal(cfg preset.Config) []byte {
 		d.Users = "known"
 	}
 	if p := cfg.Policy; p != nil {
-		d.Name, d.Channel, d.Mode = "", cfg.Name, ""
-		d.Address, d.Consent, d.Exclude, d.TestAddresses = p.Address, p.Consent, p.Exclude, p.TestAddresses
+		d.Name = ""
+		d.Channel = cfg.Name
+		d.Mode = ""
+		d.Address = p.Address
+		d.Consent = p.Consent
+		d.Exclude = p.Exclude
+		d.TestAddresses = p.TestAddresses
 		if p.Hours != nil {
 			d.SendDuring = p.Hours.HoursJSON()
 		}

@@ -66,7 +66,8 @@ func (r *reader) stored(kind string, root *yaml.Node) preset.Config {
 	}
 	for _, p := range pairs {
 		// An empty audience would mean all audiences, and an empty secret no signature.
-		empty := isNull(p.value) || p.value.Kind == yaml.ScalarNode && p.value.Value == ""
+		emptyText := p.value.Kind == yaml.ScalarNode && p.value.Value == ""
+		empty := isNull(p.value) || emptyText
 		if empty && p.key.Value != "description" {
 			r.reportf(p.key, "%s is empty: give it a value, or remove it", audience.ClipWord(p.key.Value))
 		}
@@ -123,13 +124,19 @@ func (r *reader) destination(kind string, name, n *yaml.Node, pairs []pair) pres
 	if !regexp.MustCompile(namePattern).MatchString(cfg.Name) || isNull(name) {
 		r.reportf(name, "a %s's name has 1 to 64 letters, digits and dashes", kind)
 	}
-	known, read, check := fields(), r.field, checkDelivery
+	known := fields()
+	read := r.field
+	check := checkDelivery
 	if kind == control.KindChannel {
-		known, read, check = channelFields(), r.policyField, checkChannel
+		known = channelFields()
+		read = r.policyField
+		check = checkChannel
 		cfg.Mode, cfg.Policy = preset.Trigger, new(preset.Policy)
 	} else if kind == Kind && slices.ContainsFunc(pairs, func(p pair) bool { return p.key.Value == control.KindChannel }) {
 		known = campaignFields()
-		cfg.To, cfg.Mode, cfg.MaxAge = "", preset.Trigger, campaignMaxAge
+		cfg.To = ""
+		cfg.Mode = preset.Trigger
+		cfg.MaxAge = campaignMaxAge
 	}
 	for _, p := range pairs {
 		switch {
@@ -188,7 +195,8 @@ func (r *reader) field(cfg *preset.Config, name string, n *yaml.Node) {
 			r.reportf(n, "audience must be one key of lowercase letters, digits and dashes; leave it out for all audiences")
 		}
 	case "require":
-		if cfg.Require = usher.AudienceKey(r.text(n, name)); !regexp.MustCompile(audiencePattern).MatchString(n.Value) {
+		cfg.Require = usher.AudienceKey(r.text(n, name))
+		if !regexp.MustCompile(audiencePattern).MatchString(n.Value) {
 			r.reportf(n, "require must be the key of one audience of users")
 		}
 	case "channel":
@@ -267,7 +275,8 @@ func (r *reader) texts(n *yaml.Node, name string) map[string]any {
 func (r *reader) secrets(n *yaml.Node) []string {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
-		if items = n.Content; len(items) == 0 || len(items) > secretsMax {
+		items = n.Content
+		if len(items) == 0 || len(items) > secretsMax {
 			r.reportf(n, "secret must be one secret, or a list of two during a rotation")
 		}
 	}

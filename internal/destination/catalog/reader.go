@@ -84,7 +84,8 @@ func (r *reader) root(src []byte) *yaml.Node {
 func escapeForYAML(src []byte) []byte {
 	var out []byte
 	for _, c := range string(src) {
-		if c >= 0x7f && c < 0xa0 || c == 0x2028 || c == 0x2029 || c == 0xfeff || c == 0xfffe || c == 0xffff {
+		isControl := c >= 0x7f && c < 0xa0
+		if isControl || c == 0x2028 || c == 0x2029 || c == 0xfeff || c == 0xfffe || c == 0xffff {
 			out = fmt.Appendf(out, `\u%04x`, c)
 		} else {
 			out = append(out, string(c)...)
@@ -104,7 +105,10 @@ func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag(
 
 // enter counts a value against the bounds.
 func (r *reader) enter(n *yaml.Node, depth int) bool {
-	if r.values++; r.values == valuesMax || depth > depthMax && r.values < valuesMax {
+	r.values++
+	tooMany := r.values == valuesMax
+	tooDeep := depth > depthMax && r.values < valuesMax
+	if tooMany || tooDeep {
 		r.values = valuesMax
 		r.reportf(n, "too large: the limits are %d values and %d levels", valuesMax, depthMax)
 	}
@@ -242,7 +246,8 @@ func find(n *yaml.Node, path []string) *yaml.Node {
 			continue
 		}
 		pairs := new(reader).mapping(n, "", 0)
-		if i = slices.IndexFunc(pairs, func(p pair) bool { return p.key.Value == name }); i < 0 {
+		i = slices.IndexFunc(pairs, func(p pair) bool { return p.key.Value == name })
+		if i < 0 {
 			break
 		}
 		n = pairs[i].value

@@ -154,7 +154,8 @@ func YAML(canonical []byte) ([]byte, error) {
 	}
 	var restyle func(*yaml.Node)
 	restyle = func(n *yaml.Node) {
-		if n.Style = 0; n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "formula" {
+		n.Style = 0
+		if n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "formula" {
 			n.Style = yaml.FlowStyle
 		}
 		for _, child := range n.Content {

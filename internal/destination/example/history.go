@@ -106,7 +106,10 @@ func (in inventor) event(call, name string, like *journal.Named, paths []path) o
 	for _, read := range paths {
 		in.complete(event, read)
 	}
-	event["type"], event["event"], event["name"], event["groupId"] = call, name, name, user
+	event["type"] = call
+	event["event"] = name
+	event["name"] = name
+	event["groupId"] = user
 	return event
 }
 
@@ -114,7 +117,9 @@ func (in inventor) event(call, name string, like *journal.Named, paths []path) o
 func find(recorded []journal.Named, call, name string) *journal.Named {
 	prefix, pattern := audience.NamePrefix(name)
 	for i := range recorded {
-		if n := &recorded[i]; n.Type == call && (n.Name == name || pattern && strings.HasPrefix(n.Name, prefix)) {
+		n := &recorded[i]
+		matchesPattern := pattern && strings.HasPrefix(n.Name, prefix)
+		if n.Type == call && (n.Name == name || matchesPattern) {
 			return n
 		}
 	}
@@ -144,8 +149,11 @@ func recordedTraits(recorded []journal.Named) object {
 func recordedFields(n *journal.Named, into object) object {
 	for _, p := range n.Properties {
 		for _, v := range p.Values {
+			known, isList := into[p.Name].([]any)
+			emptyList := isList && len(known) == 0
+			missing := into[p.Name] == nil || emptyList
 			var value any
-			if known, isList := into[p.Name].([]any); (into[p.Name] == nil || isList && len(known) == 0) && json.Unmarshal(v.Value, &value) == nil {
+			if missing && json.Unmarshal(v.Value, &value) == nil {
 				into[p.Name] = value
 			}
 		}

@@ -55,7 +55,8 @@ func (w words) isCount() bool { return w.end("count qty quantity rating") }
 
 // value returns a value like a recorded one. If that is nil, the name decides the type too.
 func (in inventor) value(name string, like any) any {
-	if in.depth++; in.depth > depthMax {
+	in.depth++
+	if in.depth > depthMax {
 		return nil
 	}
 	w := wordsOf(name)
@@ -189,9 +190,9 @@ func (in inventor) text(w words, like string) string {
 		return like
 	case w.end("currency"):
 		return "USD"
-	case w.end("phone mobile") || slices.Contains(w, "phone") && w.end("number"):
+	case w.end("phone mobile"), slices.Contains(w, "phone") && w.end("number"):
 		return "+12025550100" // reserved for fiction
-	case w.end("email") || strings.Contains(like, "@") && !strings.ContainsAny(like, " /"):
+	case w.end("email"), strings.Contains(like, "@") && !strings.ContainsAny(like, " /"):
 		return "alex@example.com"
 	case dateErr == nil, like == "" && w.end("date birthday"):
 		return now.Format(time.DateOnly)

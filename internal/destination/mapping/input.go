@@ -68,11 +68,14 @@ func (in *Input) variables() (map[string]any, error) {
 	all := declared()
 	in.vars = make(map[string]any, len(all))
 	for _, v := range all {
-		if in.vars[v.name] = fields[v.name]; fields[v.name] == nil {
+		in.vars[v.name] = fields[v.name]
+		if fields[v.name] == nil {
 			in.vars[v.name] = v.missing
 		}
 	}
-	in.vars["id"], in.vars["entered"], in.vars["transition"] = in.ID, in.Transition.Type == usher.Entered, fields
+	in.vars["id"] = in.ID
+	in.vars["entered"] = in.Transition.Type == usher.Entered
+	in.vars["transition"] = fields
 	if in.User != nil {
 		in.vars["user"] = numbers(map[string]any(in.User))
 	}

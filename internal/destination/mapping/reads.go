@@ -56,7 +56,9 @@ func (f *Formula) Value(in *Input) (any, error) {
 
 // describe finds the inputs that a checked expression reads.
 func describe(f *formula, checked *ast.AST) Formula {
-	out, data, attributes := Formula{Path: f.path, compiled: f}, map[string]bool{}, map[string]bool{}
+	out := Formula{Path: f.path, compiled: f}
+	data := map[string]bool{}
+	attributes := map[string]bool{}
 	out.CallsSum = celfunc.CallsSum(checked.Expr())
 	users := []string{"key", "userId", "anonymousId"}
 	isUser := userIdentifiers(checked)
@@ -109,7 +111,8 @@ func userIdentifiers(checked *ast.AST) map[int64]bool {
 // isData reports whether an expression is data or transition.data.
 func isData(e ast.Expr) bool {
 	operand, name, _ := selection(e)
-	return e.AsIdent() == "data" || name == "data" && operand.AsIdent() == "transition"
+	ofTransition := name == "data" && operand.AsIdent() == "transition"
+	return e.AsIdent() == "data" || ofTransition
 }
 
 // selection takes apart x.name, x["name"], their optional forms, has(x.name) and

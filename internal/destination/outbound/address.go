@@ -69,8 +69,11 @@ func (e *Encoder) KeyFields() (names []string) {
 
 // FindsByID reports whether the receiver is known to do without the old address when one changes.
 func (e *Encoder) FindsByID() bool {
-	return len(e.KeyFields()) == 0 &&
-		(e.format.Recipient != ByMap && e.cfg.To != "http" || slices.ContainsFunc(e.Formulas(), func(f mapping.Formula) bool { return f.ReadsUser }))
+	if len(e.KeyFields()) > 0 {
+		return false
+	}
+	presetNamesRecipient := e.format.Recipient != ByMap && e.cfg.To != "http"
+	return presetNamesRecipient || slices.ContainsFunc(e.Formulas(), func(f mapping.Formula) bool { return f.ReadsUser })
 }
 
 // CheckEntity returns why the destination cannot send the transitions of an entity, or nil. Vendors keep
@@ -141,7 +144,8 @@ func guessAddresses(formulas []mapping.Formula) []mapping.Formula {
 	return slices.DeleteFunc(slices.Clone(formulas), func(f mapping.Formula) bool {
 		var names []string
 		for _, name := range f.Path[1:] {
-			if name = plainName(name); strings.Trim(name, "0123456789") != "" { // not an index
+			name = plainName(name)
+			if strings.Trim(name, "0123456789") != "" { // not an index
 				names = append(names, name)
 			}
 		}
@@ -150,7 +154,8 @@ func guessAddresses(formulas []mapping.Formula) []mapping.Formula {
 		}
 		// A nested token is more likely that of a cart or a coupon.
 		last := names[len(names)-1]
-		named := isAddressName(last) || len(names) == 1 && IsEnvelope(last)
+		isEnvelopeField := len(names) == 1 && IsEnvelope(last)
+		named := isAddressName(last) || isEnvelopeField
 		reads := slices.Concat(f.Reads, f.Attributes)
 		keyed := len(reads) == 1 && isAddressName(plainName(reads[0].Name)) && (f.Path[0] == "params" || !reads[0].Optional)
 		return !named && !keyed
@@ -180,7 +185,10 @@ func isAddressName(plain string) bool {
 // checkAddress returns an error that wraps [preset.ErrNoAddress] for an entry without a recipient, and for
 // such an exit of a mirror that is keyed by address. It leaves other mistakes to the mapping.
 func (e *Encoder) checkAddress(in *mapping.Input) error {
-	if len(e.addresses) == 0 || in.Transition.Type != usher.Entered && len(e.KeyFields()) == 0 {
+	if len(e.addresses) == 0 {
+		return nil
+	}
+	if in.Transition.Type != usher.Entered && len(e.KeyFields()) == 0 {
 		return nil
 	}
 	var blank []string

@@ -93,7 +93,8 @@ func (e *Encoder) splitHeaders() (map[string]any, error) {
 		default:
 			formulas[name] = e.cfg.Headers[name]
 		}
-		if seen[canonical] = true; problem != "" {
+		seen[canonical] = true
+		if problem != "" {
 			return nil, &preset.FieldError{Path: []string{"headers", name}, Err: errors.New(problem)}
 		}
 	}
@@ -146,7 +147,8 @@ func (e *Encoder) EncodeInitial(id string, t *usher.Transition) (preset.Item, er
 
 // encode completes m, which says what kind of message it is.
 func (e *Encoder) encode(in *mapping.Input, m Message) (preset.Item, error) {
-	id, t, item := in.ID, in.Transition, preset.Item{ID: in.ID}
+	id, t := in.ID, in.Transition
+	item := preset.Item{ID: id}
 	var err error
 	if t.Scope != "" { // apply has checked a stored destination, but not a webhook
 		err = e.CheckEntity(t.Scope, t.UserID+t.AnonymousID != "")
@@ -171,7 +173,9 @@ func (e *Encoder) encode(in *mapping.Input, m Message) (preset.Item, error) {
 	if item.Header == nil && e.format.Limits.Items == 1 {
 		item.Header = map[string]string{}
 	}
-	m.Transition, m.ID, m.Header = t, id, item.Header
+	m.Transition = t
+	m.ID = id
+	m.Header = item.Header
 	if m.Mapped, err = e.body.Apply(in); err != nil {
 		return item, err
 	}

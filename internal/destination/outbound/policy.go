@@ -70,7 +70,8 @@ func CheckHost(host string) error {
 }
 
 func parseHost(host string) (*url.URL, error) {
-	if host = strings.TrimSpace(host); !strings.Contains(host, "://") {
+	host = strings.TrimSpace(host)
+	if !strings.Contains(host, "://") {
 		host = "https://" + host
 	}
 	u, err := parseURL(host)
@@ -85,7 +86,11 @@ var errURL = errors.New("must be a valid URL that starts with https:// or http:/
 // parseURL does not quote the text in its error, because it may hold a secret.
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" {
+	if err != nil {
+		return nil, errURL
+	}
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	if u.Hostname() == "" || !isHTTP {
 		return nil, errURL
 	}
 	if _, err := strconv.ParseUint(cmp.Or(u.Port(), "0"), 10, 16); err != nil {

@@ -52,7 +52,8 @@ func appendForms(forms []string, value string) []string {
 	// In base64 the form depends on the value's offset within a group of three.
 	for skip := range min(3, len(value)) {
 		rest := value[skip:]
-		if rest = rest[:len(rest)/3*3]; len(rest) >= partMin-2 {
+		rest = rest[:len(rest)/3*3]
+		if len(rest) >= partMin-2 {
 			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(rest)), base64.URLEncoding.EncodeToString([]byte(rest)))
 		}
 	}

@@ -62,7 +62,8 @@ func (p *Policy) read(store *secret.Store, names []string) (values secrets, orig
 			}
 			continue
 		}
-		if origins[name] = p.secrets[name]; !p.Trusted && origins[name] == nil {
+		origins[name] = p.secrets[name]
+		if !p.Trusted && origins[name] == nil {
 			return nil, nil, fmt.Errorf("%w: ${%s} is not allowed on this node; start it with `usher serve --destination-secret %[2]s=HOST`", ErrSecret, name)
 		}
 		if values[name], err = p.value(name); err != nil {

@@ -31,7 +31,8 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		return nil, preset.Invalid("url", "is required: the REST endpoint of your Braze instance, such as https://rest.iad-01.braze.com")
 	}
 	array, build := "attributes", attribute
-	if cfg.Body == "event" || cfg.Body == "" && cfg.Mode == preset.Trigger {
+	eventByDefault := cfg.Body == "" && cfg.Mode == preset.Trigger
+	if cfg.Body == "event" || eventByDefault {
 		array, build = "events", event
 	}
 	prefix, suffix := `{"`+array+`":[`, `]}`
@@ -76,9 +77,11 @@ func identify(m *outbound.Message, object map[string]any) error {
 	}
 	alias, _ := object["user_alias"].(map[string]any)
 	delete(object, "user_alias")
+	keyIsNotUserID := m.Scope == "" && string(m.Key) != m.UserID
+	prefersAlias := aliasOnly || m.UserID == "" || keyIsNotUserID
 	switch {
 	case object["external_id"] != nil, object["braze_id"] != nil:
-	case !outbound.IsBlank(alias["alias_name"]) && (aliasOnly || m.UserID == "" || m.Scope == "" && string(m.Key) != m.UserID):
+	case !outbound.IsBlank(alias["alias_name"]) && prefersAlias:
 		object["user_alias"] = alias
 		if object["_update_existing_only"] == nil {
 			object["_update_existing_only"] = false // or Braze creates no profile for a new alias
@@ -129,7 +132,8 @@ func classify(response *outbound.Response, batch []preset.Item, names outbound.F
 		if json.Unmarshal(response.Body, &r) != nil {
 			return
 		}
-		if result.Err = reason(r.Message, names); len(r.Errors) > 0 {
+		result.Err = reason(r.Message, names)
+		if len(r.Errors) > 0 {
 			result.Err = cmp.Or(reason(readFailure(r.Errors[0]).Type, names), result.Err)
 		}
 	case preset.Throttled:
@@ -180,7 +184,9 @@ func reason(text string, names outbound.FieldNames) error {
 // partialFailures reads the errors that Braze reports in a successful response.
 func partialFailures(body []byte, items int, names outbound.FieldNames, result *preset.Result) {
 	var r reply
-	if json.Unmarshal(body, &r) != nil || r.Message != "success" && r.Message != "queued" {
+	err := json.Unmarshal(body, &r)
+	confirmed := r.Message == "success" || r.Message == "queued"
+	if err != nil || !confirmed {
 		result.Outcome, result.Err = preset.Retry, errors.New("the body is not Braze's confirmation")
 		return
 	}

@@ -90,7 +90,8 @@ func (s Subject) listen(t *testing.T) *Receiver {
 		handler := s.Vendor
 		if in.URL.Path != TokenPath {
 			r.mu.Lock()
-			if r.calls = append(r.calls, Call{in.RequestURI, in.Header, body}); r.intercept != nil {
+			r.calls = append(r.calls, Call{in.RequestURI, in.Header, body})
+			if r.intercept != nil {
 				handler = r.intercept
 			}
 			r.mu.Unlock()

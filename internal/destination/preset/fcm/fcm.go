@@ -203,7 +203,8 @@ type errorReply struct {
 func classify(response *outbound.Response, names outbound.FieldNames, result *preset.Result) {
 	outbound.BlockWrongEndpoint(response, nil, result)
 	// FCM gives the same response for the project's quota and for one device's.
-	if result.PerAddress = result.Outcome == preset.Throttled; result.PerAddress && result.RetryAfter == 0 {
+	result.PerAddress = result.Outcome == preset.Throttled
+	if result.PerAddress && result.RetryAfter == 0 {
 		result.RetryAfter = time.Minute // the quota's window
 	}
 	var reply errorReply

@@ -147,7 +147,8 @@ func refusal(body []byte, names outbound.FieldNames) error {
 			} `json:"source"`
 		} `json:"errors"`
 	}
-	if _ = json.Unmarshal(body, &reply); len(reply.Errors) == 0 { // any other body gives no reason
+	_ = json.Unmarshal(body, &reply) // any other body gives no reason
+	if len(reply.Errors) == 0 {
 		return nil
 	}
 	first := reply.Errors[0]

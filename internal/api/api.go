@@ -37,7 +37,9 @@ type API struct {
 func New() *API {
 	c := huma.DefaultConfig("Usher", "1")
 	c.Info.Description = "Look-ups, queries and administration. Any node responds for the whole installation."
-	c.OpenAPIPath, c.DocsPath, c.SchemasPath = documentPath, "", ""
+	c.OpenAPIPath = documentPath
+	c.DocsPath = ""
+	c.SchemasPath = ""
 	c.CreateHooks = nil // they add a $schema field to responses
 	c.Components.Schemas = newRegistry()
 	c.Components.SecuritySchemes = map[string]*huma.SecurityScheme{

@@ -66,7 +66,8 @@ func hasBody(r *http.Request) bool {
 	}
 	data, err := io.ReadAll(io.LimitReader(r.Body, peekMax))
 	text := string(bytes.Join(bytes.Fields(data), nil))
-	return err != nil || len(data) == peekMax || text != "" && text != "{}"
+	empty := text == "" || text == "{}"
+	return err != nil || len(data) == peekMax || !empty
 }
 
 // blankParameters reports malformed, repeated and empty query parameters. They would count

@@ -10,7 +10,8 @@ import (
 
 // Backoff returns the delay before a retry. It is first for retry 0, and doubles with each retry up to limit.
 func Backoff(retry int, first, limit time.Duration) time.Duration {
-	if retry = max(retry, 0); first > limit>>retry {
+	retry = max(retry, 0)
+	if first > limit>>retry {
 		return limit
 	}
 	return first << retry

@@ -22,7 +22,8 @@ func Split(text, kind string) (items []string) {
 	}
 	i := slices.Index(Types(), kind)
 	for item := range strings.SplitSeq(text, separators[i:i+1]) {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			items = append(items, item)
 		}
 	}

@@ -201,7 +201,9 @@ func (s *entrySet) add(m *Message) {
 	}
 	s.seqs[record] = m.Seq
 	if s.keep == KeepKeys && bytes.HasPrefix(m.Data, []byte(entryPrefix)) {
-		m.Bare, m.Header, m.Data = true, nil, nil
+		m.Bare = true
+		m.Header = nil
+		m.Data = nil
 	}
 	s.keptBytes += len(m.Data)
 	if s.keep == KeepFew && s.keptBytes > keptBytesMax {

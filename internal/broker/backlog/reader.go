@@ -119,7 +119,9 @@ func (r *Reader) Follow(ctx context.Context, each func(*Message) error) error {
 // seek makes the reader continue after a sequence.
 func (r *Reader) seek(position uint64) {
 	r.Close()
-	r.position, r.floor, r.ahead = position, position, nil
+	r.position = position
+	r.floor = position
+	r.ahead = nil
 }
 
 // scan passes on the matching messages from the reader's position to the end of the load.

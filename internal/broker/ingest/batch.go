@@ -146,7 +146,9 @@ func (s *Sender) batchAnswered(b *batch, m *nats.Msg, now time.Time) {
 		return
 	}
 	if len(b.items) == 0 || r.usable(now) {
-		r.heard, r.clock, r.misses = now, result.clock, 0
+		r.heard = now
+		r.clock = result.clock
+		r.misses = 0
 	}
 	switch {
 	case result.delayed:

@@ -42,10 +42,12 @@ func (s *Sender) failDenied(now time.Time) {
 	if err == s.denials.last { //nolint:errorlint // whether it is another error
 		return
 	}
-	if s.denials.last = err; !errors.Is(err, nats.ErrPermissionViolation) {
+	s.denials.last = err
+	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
-	if s.denials.at = now; IsProbe(err) || deniedKind(err) == "" {
+	s.denials.at = now
+	if IsProbe(err) || deniedKind(err) == "" {
 		return
 	}
 	s.denials.latest, s.denials.seen = err, now
@@ -62,7 +64,8 @@ func (s *Sender) failDenied(now time.Time) {
 func denies(err error, m *Message) bool {
 	denied := deniedSubject(err)
 	_, kind, mapped := subject.ParseLog(denied)
-	return mapped && kind == m.Kind || denied == m.Subject()
+	namesLog := mapped && kind == m.Kind
+	return namesLog || denied == m.Subject()
 }
 
 // deniedKind returns the kind of message that a violation concerns, or "".

@@ -112,7 +112,8 @@ func (s *Sender) connectionChanged(status nats.Status, now time.Time) {
 	}
 	for id, b := range s.batches {
 		// A node may still publish the batch until it expires, so a retry must wait.
-		if b.deadline = b.expires; status == nats.CLOSED {
+		b.deadline = b.expires
+		if status == nats.CLOSED {
 			delete(s.batches, id)
 			s.failBatch(b, err, now)
 		}
@@ -220,7 +221,9 @@ func (s *Sender) sendPlain(items []*item, now time.Time) {
 		}
 		id, err := s.request(&nats.Msg{Subject: it.Subject(), Header: it.Header, Data: it.Payload})
 		if err == nil {
-			it.sent, it.deadline, s.plain[id] = now, deadline, it
+			it.sent = now
+			it.deadline = deadline
+			s.plain[id] = it
 			s.markAhead(it)
 			continue
 		}

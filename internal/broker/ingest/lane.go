@@ -143,7 +143,8 @@ func (s *Sender) settle(it *item, err error, now time.Time) {
 		l.retries, l.err = append(l.retries, it), err
 	}
 	s.inFlight--
-	if l.inFlight--; l.inFlight > 0 {
+	l.inFlight--
+	if l.inFlight > 0 {
 		return
 	}
 	l.window = 0

@@ -14,8 +14,12 @@ import (
 
 // linkedKeys returns the other keys that an identify or alias call names, or any call with a previousId.
 func linkedKeys(m *Message) []subject.Token {
+	if m.Kind != subject.KindEvents {
+		return nil
+	}
 	has := func(word string) bool { return bytes.Contains(m.Payload, []byte(word)) }
-	if m.Kind != subject.KindEvents || !has(`"identify"`) && !has(`"alias"`) && !has(`"previousId"`) {
+	mayLink := has(`"identify"`) || has(`"alias"`) || has(`"previousId"`)
+	if !mayLink {
 		return nil
 	}
 	var call struct {

@@ -80,7 +80,8 @@ func (s *Sender) pace(ctx context.Context) error {
 		}
 		p.sent = 0
 	}
-	if p.sent++; p.sent == 1 {
+	p.sent++
+	if p.sent == 1 {
 		p.began = time.Now()
 	}
 	return nil

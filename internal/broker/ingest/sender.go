@@ -325,22 +325,26 @@ func (s *Sender) finish(it *item, err error) {
 			c.failed++
 			c.err = cmp.Or(c.err, err)
 		}
-		if c.left--; c.left == 0 {
+		c.left--
+		if c.left == 0 {
 			close(c.done)
 		}
 		return
 	}
-	if s.denied++; errors.Is(err, nats.ErrPermissionViolation) {
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		s.denied++
 		s.denial = err
 	} else {
 		s.denied = 0
 	}
 	if err != nil {
-		if s.failures.Count++; len(s.failures.First) < failuresKeptMax {
+		s.failures.Count++
+		if len(s.failures.First) < failuresKeptMax {
 			s.failures.First = append(s.failures.First, Failure{it.Subject(), err})
 		}
 	}
-	if s.pending--; s.changed != nil && (s.pending == 0 || s.pending == PendingMax-1) {
+	s.pending--
+	if s.changed != nil && (s.pending == 0 || s.pending == PendingMax-1) {
 		close(s.changed)
 		s.changed = nil
 	}

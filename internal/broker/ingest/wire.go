@@ -158,7 +158,8 @@ func parseRecord(body []byte) (m Message, rest []byte, err error) {
 		return m, rest, nil
 	}
 	parent, state, hasState := strings.Cut(trace, " ")
-	if !validTrace(parent) || hasState && !validTrace(state) {
+	validState := !hasState || validTrace(state)
+	if !validTrace(parent) || !validState {
 		return m, nil, fmt.Errorf("traceparent and tracestate must be 1 to %d printable ASCII characters each", traceMax)
 	}
 	m.Header = nats.Header{subject.HeaderTraceParent: {parent}}

@@ -87,7 +87,9 @@ func (w *Watcher) State() *State {
 	s := w.known.state(now)
 	if w.confirmed.IsZero() || w.known.stale(now) {
 		w.staleSince = cmp.Or(w.staleSince, now)
-		s.Resumed, s.OpenSince, s.OpenCause = w.staleSince, w.staleSince, Cause{Nodes: true}
+		s.Resumed = w.staleSince
+		s.OpenSince = w.staleSince
+		s.OpenCause = Cause{Nodes: true}
 	}
 	if s.OpenSince.IsZero() && !s.Past.waitEnd().After(now) {
 		return nil
@@ -177,7 +179,9 @@ func (w *Watcher) observe(ctx context.Context, stored *record) *observation {
 func (w *Watcher) adopt(current *record) {
 	w.mu.Lock()
 	before, after := w.known.state(current.Renewed), current.state(current.Renewed)
-	w.known, w.confirmed, w.staleSince = current, time.Now(), time.Time{}
+	w.known = current
+	w.confirmed = time.Now()
+	w.staleSince = time.Time{}
 	maps.DeleteFunc(w.heard, func(_ string, at time.Time) bool { return current.Renewed.Sub(at).Abs() > 2*silentAfter })
 	w.mu.Unlock()
 

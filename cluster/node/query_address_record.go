@@ -19,6 +19,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// `usher suppress` reads and changes what is known of an e-mail address or a phone number, such as an opt-out. The
+// look-up of a campaign's recipient reads the same record, and reserves the address's slots in it. The record belongs
+// to the address and not to a user, because several users can have one address.
+//
 // A node turns an address into its key at once. No log message, forwarded request or error has the address.
 
 // addressRequestsMax bounds the concurrent reads or writes of one request.

@@ -18,6 +18,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// A backend asks for a consistent look-up to read what it has just written. For example, it publishes Ann's order and
+// then renders her page, which must already treat her as a customer.
+//
 // A consistent look-up includes every message that was acknowledged under its key, the identity merges that
 // those began, and the key's due deadlines. The key's owner waits for them, and then serves the plain look-up.
 

@@ -10,6 +10,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An operator reads a user's timeline to learn why the user still gets messages. For example, Ann signs out, and a
+// server then sends a refusal of marketing under her device's id, which has never granted that consent. That counts as
+// a guest's unticked box, and leaves her account subscribed. This file writes the note that says so.
+
 // declineNote explains a device's message that counts as an unticked box, or returns "". A signed-out subscriber's
 // unsubscribe looks the same, so the account's timeline must say why it did nothing. ruleSet is called only if needed.
 func declineNote(ev *journal.Event, device *actors.Inspection, ruleSet func() (*rules.RuleSet, error)) string {

@@ -19,6 +19,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// `usher forget` and other clients erase users, as when a person asks for their data to be deleted. An erased user's
+// trait updates stay blocked, so that a sync does not bring the user back; a client can lift that block.
+//
 // An erasure takes as long as the user has messages. So the partition's owner runs it as a
 // job, and answers each request within a second with the job's progress. The client repeats
 // the request until the job is done; after a failover the new owner starts it again.

@@ -14,6 +14,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// A bulk erasure spares an entity that belongs to somebody who is not erased. For example, a device created a cart, and
+// was then merged into Bob. The cart still names the device as its owner, so the device's erasure would delete it. The
+// erasure therefore gives the cart to Bob first.
+
 // spareRequest is the argument of [Spare].
 type spareRequest struct {
 	Entity membership.UserKey `json:"entity"`

@@ -16,6 +16,10 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 )
 
+// Every client must know why a query failed, and whether to retry: a partition that is moving will soon respond, but an
+// unknown audience stays unknown. The node writes an error's status and code into the headers of its response. The
+// client, or a node that forwarded the query, turns them back into an error that matches the same sentinel.
+
 // The HTTP-like statuses of error responses.
 const (
 	statusBadRequest  = "400"

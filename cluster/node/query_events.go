@@ -18,7 +18,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Any node serves the queries in this file by reading the logs itself.
+// `usher timeline`, `usher events` and the console show an operator what has arrived: one user's events with their
+// effects, the latest events of all users, or a summary by name. Any node serves these queries by reading the logs
+// itself.
 
 // timelineRequest is the request on usher.timeline, for a user's events and transitions.
 type timelineRequest struct {

@@ -22,6 +22,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An operator who knows only a person's e-mail address or phone number needs that person's keys, for example to erase
+// them. `usher find` asks this query.
+//
 // A search by address asks every owner for the candidates in its partitions' indexes, and then checks each
 // candidate's state. No error or log line has an address.
 

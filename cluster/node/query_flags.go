@@ -17,6 +17,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// Applications use a user's audiences and attributes as feature flags. A gateway asks on behalf of a visitor's page,
+// and a backend while it renders one; both get only the public part of the profile. The node's own HTTP server calls
+// [Node.Flags] for the whole profile.
+
 // publicProfileQuery is for gateways. It is never consistent, so that visitors cannot make a node wait.
 func (s *services) publicProfileQuery() api.Query {
 	spec := api.Spec{Subject: subject.RequestPublicProfile}

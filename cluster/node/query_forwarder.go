@@ -12,6 +12,9 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
 )
 
+// `usher forward` copies messages from another stream into the logs. It asks a node which installation it publishes to,
+// and has the node store its reports and its position.
+
 // identityQuery tells a forwarder which installation it publishes to.
 func (s *services) identityQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: forwarding.SubjectIdentity}, func(ctx context.Context, _ *struct{}) (*forwarding.Identity, error) {

@@ -12,6 +12,10 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 )
 
+// `usher upload` sets a trait on each key of a list, and first asks which of those keys are known only as anonymous
+// IDs. For example, a list names the device a1. An update with a1 as its user ID would make a1 a user, and a page could
+// then no longer merge a1 into the person who signs in on it.
+
 // guestsQuery tells an upload which keys are anonymous IDs, so that it does not name them as user IDs.
 func (s *services) guestsQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: listdef.SubjectGuests}, func(ctx context.Context, r *listdef.Keys) (*listdef.Keys, error) {
@@ -47,7 +51,9 @@ func guestRoute() ownerRoute {
 		if err == nil && c.Progress == actors.PartitionBehind {
 			err = actors.ErrUnavailable
 		}
-		// Only a user is behind, while they wait for a merge.
+		// When Ann has just signed in and still waits for her device's history, the progress is UserBehind and c has no
+		// ids. She is a user, so the response is false, and the upload need not wait for her merge. Any other key that
+		// is behind, such as one with a transition that is not stored yet, gets the same response.
 		return new(c.UserID == "" && (c.AnonymousID != "" || len(c.Links) > 0)), err
 	})
 }

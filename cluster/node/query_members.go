@@ -16,6 +16,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// Backends, the CLI and the console ask whether a user is in an audience, who is in it, and how large all audiences
+// are.
+//
 // Each owner knows the audience members in its own partitions. Any node accepts a query, asks the owners and
 // merges their responses. The result is valid only if no partition has moved meanwhile.
 

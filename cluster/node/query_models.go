@@ -14,7 +14,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Any node serves the queries in this file, from the newest revision.
+// An author of audiences inspects a model, such as a product catalog, to learn whether it has been loaded, which values
+// its columns have, and whether events find their rows. Any node serves these queries, from the newest revision.
 
 func (s *services) modelsQuery() api.Query {
 	return api.NewQuery(api.Spec{

@@ -15,6 +15,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// `usher explain` and the console ask why a user does not meet a condition. A near miss is an event of that user that
+// almost counted. For example, the condition wants an order with the currency "EUR", and Ann's order has "eur". The
+// key's owner explains the state, and the node that was asked adds the near misses from the log.
+
 // requestNearMisses is usher.explain with near misses. Those quote events, so it has the permissions of
 // usher.timeline, which subscribers lack.
 const requestNearMisses = subject.AdminPrefix + "explain"

@@ -19,6 +19,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// An author asks about a draft before applying it: who would enter and exit (an impact preview), what it would have
+// done in the past (a backtest), and what it costs to evaluate. A node computes these from stored data, and changes no
+// membership.
+
 // Draft holds proposed definitions, as YAML or JSON.
 type Draft struct {
 	Definitions string `json:"definitions"`

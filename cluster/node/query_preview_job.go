@@ -14,6 +14,8 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 )
 
+// The author of a draft asks for its impact on all users, and sees the counts grow as partitions are done.
+//
 // An impact preview over all partitions can take minutes, and a request may go to a frozen node that never
 // responds. So the preview runs as a job on one node, which every node can determine from the job's name. The
 // client polls for progress, and resends a poll that gets no prompt response.

@@ -12,6 +12,9 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
+// The author of a campaign names its channel in an impact preview, to learn how many people it can reach. For example,
+// a member without a usable phone number gets no text message. This file reads the channel's policy for that preview.
+
 // setChannel tells a preview which addresses a channel can use, and its hours. The name may be empty.
 func (s *services) setChannel(ctx context.Context, preview *recorded.Preview, channel string) error {
 	if channel == "" {

@@ -21,6 +21,10 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/logend"
 )
 
+// These queries ask whether the partitions have caught up with their logs. A trigger asks before it sends: Ann's order
+// may be in the log but not yet evaluated, and would cancel her cart's reminder. A bulk writer asks whether lists of
+// members reflect its messages, and an export asks which stored snapshots may be out of date.
+
 const (
 	// catchUpMax is how long an owner waits for its partition to reach the end that the log
 	// had at the request. It is below queryTimeout, so that the caller gets a response.

@@ -17,6 +17,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// Before a destination sends a trigger, it asks whom the message reaches now, and whether to skip that person. For
+// example, a cart enters an audience an hour after a guest has filled it. The guest has since signed in as Ann, so the
+// message goes to Ann, with her current attributes.
+
 // errBehind means that a key's state does not reflect its log yet.
 var errBehind = errors.New("the partition has not caught up with its log")
 

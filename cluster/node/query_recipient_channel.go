@@ -15,6 +15,9 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
+// A campaign's look-up of its recipient continues here, because a channel has rules of its own: the person needs a
+// usable address and consent, must not be excluded, and must be within the channel's limit.
+//
 // Package campaign decides who gets a channel's message. The node reads the facts, and reserves the slots.
 
 const (

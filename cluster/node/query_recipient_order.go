@@ -7,6 +7,10 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
+// A campaign about an entity, such as an order, can reach an address that the entity has itself. For example, a guest
+// checks out with an e-mail address and has no account. The look-up of the recipient then uses the order's address and
+// consent in place of those of the holder, the user who has the history of the order's owner.
+
 // entityRequest returns the part of a request that an entity answers: its owner, and its own address and consent.
 func entityRequest(r *destination.RecipientRequest) *destination.RecipientRequest {
 	if r.Policy == nil {

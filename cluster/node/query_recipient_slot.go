@@ -14,6 +14,9 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
+// Before a campaign sends a message, the look-up of its recipient reserves slots for it, so that two campaigns that
+// send at the same time cannot together exceed a channel's limit.
+//
 // An attempt takes up to three kinds of slots, each only once the one before is granted (rule 31e):
 //
 //  1. the user's, within the channel's limit;

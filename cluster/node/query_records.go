@@ -10,6 +10,9 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/records"
 )
 
+// When a page opens its stream, the gateway asks for the visitor's last stored transition in each public audience. The
+// page starts from those, and then receives the transitions that follow.
+
 // recordsQuery is for gateways, which start a page's stream from its response.
 func (s *services) recordsQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: records.Subject}, s.publicRecords)

@@ -21,6 +21,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// A client sends a query about a user to any node, and need not know where that user is.
+//
 // Only the owner of a user's partition has the user's state. Any node accepts a query and forwards it to the
 // owner, at most once: a node never forwards a forwarded query. During a rebalance or failover the response
 // tells the client to retry.

@@ -25,6 +25,9 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
+// The SDK, the CLI, gateways and other nodes send their requests over NATS. This file subscribes to them, bounds how
+// many run at once, and tells the senders to retry when the node stops. The other query files have the handlers.
+
 // requestsMax bounds a node's concurrent requests from clients, and separately those from other nodes.
 // Further requests wait in the subscription.
 const requestsMax = 64

@@ -8,6 +8,9 @@ import (
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
+// The look-up of a trigger's recipient asks whether a merge has settled. For example, Ann signs in while the partition
+// of her device is down, and the device's history has the order that would cancel her reminder.
+//
 // A user whose identity merge timed out was evaluated without the other id's history, so their triggers wait. Usually
 // the response arrives and ends that. It never does if the id was erased, so the wait also ends once the merge has
 // settled: every transfer that it can still cause is in the user's log.

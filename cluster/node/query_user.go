@@ -14,6 +14,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// These queries are about one key, whose owner serves them. A backend asks for a user's profile, to personalize a page.
+// An operator asks for the user's state with `usher inspect`, and with `usher explain` why the user is or is not in an
+// audience, now or at a past time.
+
 // profileRequest asks for a user's profile.
 type profileRequest struct {
 	Key membership.UserKey `json:"key"`

@@ -11,6 +11,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// `usher why` and the console ask why a person did or did not get each campaign's message, as when a customer says that
+// no reminder came. Package why works that out; this file gives it the node's data.
+
 func (s *services) whyQuery() api.Query {
 	return api.NewQuery(api.Spec{
 		Subject: why.Subject, Scope: auth.Read, Summary: "Say why a person did or did not get each campaign's message",

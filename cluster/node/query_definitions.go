@@ -20,9 +20,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Authors of audiences ask what was defined, and when. `usher versions` lists an audience's earlier definitions, and
-// the history query says since when each condition's history is complete. The console and the node's other queries read
-// the definitions of a revision here.
+// Authors of audiences ask what was defined, and when. `usher history` lists an audience's earlier definitions with the
+// versions query. The history query is another: it says since when each condition's history is complete. The console
+// and the node's other queries read the definitions of a revision here.
 
 // versionsRequest is the request on usher.versions, for an audience's earlier definitions.
 type versionsRequest struct {

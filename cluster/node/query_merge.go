@@ -15,8 +15,9 @@ import (
 )
 
 // A client that looks up a merged id wants the person who has its history now. For example, the device a1 was merged
-// into Ann, and Ann later into Bob. The state of a1 still names Ann, so the node follows the links, and responds with
-// Bob. In the other direction, Bob's timeline includes the events that Ann and a1 had before the merges.
+// into Ann, and Ann later into Bob. The state of a1 still names Ann, so the node follows the links, and names Bob in
+// its response about a1. In the other direction, Bob's timeline includes the events that Ann and a1 had before the
+// merges.
 
 // resolveMerge sets the SignedInAs of a response about a merged id to the user who has that id's history now.
 // The id's own state names only the first target, which may since have been merged again or erased. Other

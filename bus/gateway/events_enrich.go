@@ -23,7 +23,7 @@ func (in *intake) enriched(e *sdkevent.Event) []byte {
 		in.agents.describe(e, in.userAgent(e))
 	}
 	if in.key.Public && !e.Forwarded() {
-		e.SetContextDefault("location", "country", in.src.Country)
+		e.SetDefaults(in.location)
 	}
 	if payload := e.JSON(); len(payload) <= rules.EventMax {
 		return payload

@@ -50,14 +50,15 @@ const noUserToken = subject.Token("nobody")
 
 // intake turns the events of one request into messages for the log.
 type intake struct {
-	key     *Key
-	src     *sdkevent.Source
-	decoder *rules.RuleSet
-	scopes  membership.Scopes
-	agents  userAgents
-	zones   *knownZones
-	decoded rules.Event
-	token   checkedToken // the latest: the events of a batch usually share one
+	key      *Key
+	src      *sdkevent.Source
+	decoder  *rules.RuleSet
+	scopes   membership.Scopes
+	agents   userAgents
+	zones    *knownZones
+	location sdkevent.Defaults // of the request's sender
+	decoded  rules.Event
+	token    checkedToken // the latest: the events of a batch usually share one
 
 	consents  []string         // the declared traits
 	withdrawn map[string][]any // their values, unless only false withdraws
@@ -78,6 +79,7 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	in := &intake{key: key, src: src, decoder: decoder, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
 	in.agents = userAgents{cache: &g.agents, budget: g.parseBudget}
 	in.zones = &g.zones
+	in.location = sdkevent.NewDefaults("location", sdkevent.Field{Name: "country", Value: src.Country})
 	if follower, ok := g.cfg.Placeholders.(interface{ Scopes() membership.Scopes }); ok {
 		in.scopes = follower.Scopes()
 	}

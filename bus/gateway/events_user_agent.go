@@ -51,20 +51,13 @@ func (u *userAgents) isCrawler(text string) bool {
 // describe adds the device, browser and operating system to an event's context. It keeps the values that the SDK
 // reported. While the budget is spent, it adds nothing for a new user agent, so that no event waits or is refused.
 func (u *userAgents) describe(e *sdkevent.Event, text string) {
-	a, known := u.cache.Known(text)
+	groups, known := u.cache.Known(text)
 	if !known && u.budget.Tokens() > 0 {
 		var took time.Duration
-		a, took = u.cache.Parse(text)
+		groups, took = u.cache.Parse(text)
 		u.budget.ReserveN(time.Now(), int(min(took, parseTimeMax).Microseconds()))
 	}
-	e.SetContextDefault("device", "type", a.DeviceType)
-	for _, part := range [...]struct{ group, name, version string }{
-		{"browser", a.Browser, a.BrowserVersion},
-		{"os", a.OS, a.OSVersion},
-	} {
-		if e.Context(part.group, "name") == "" {
-			e.SetContextDefault(part.group, "name", part.name)
-			e.SetContextDefault(part.group, "version", part.version)
-		}
+	for _, group := range groups {
+		e.SetDefaults(group)
 	}
 }

@@ -65,11 +65,10 @@ func scanBatch(text, body []byte) (*Batch, error) {
 			if string(name) == "batch" && s.d.PeekKind() == '[' {
 				return events()
 			}
-			value, err := s.value()
+			unread, err := top.scanMember(&s, name)
 			if string(name) == "writeKey" {
-				b.WriteKey, _ = textOf(value)
+				b.WriteKey, _ = textOf(unread)
 			}
-			top.set(name, value)
 			return err
 		})
 	}
@@ -83,12 +82,16 @@ func scanBatch(text, body []byte) (*Batch, error) {
 		b.Events = []Event{top}
 		return &b, nil
 	}
-	if copies := len(b.Events) - 1; copies > 0 && CopySize(top.context)+CopySize(top.sentAt) > CopiesMax/copies {
+	if copies := len(b.Events) - 1; copies > 0 && CopySize(top.context.text)+CopySize(top.sentAt) > CopiesMax/copies {
 		return nil, ErrCopies
+	}
+	var shared *editable
+	if !top.context.isAbsent() {
+		shared = new(top.context)
 	}
 	for i := range b.Events {
 		e := &b.Events[i]
-		e.batchContext = top.context
+		e.batchContext = shared
 		if e.sentAt == nil {
 			e.sentAt = top.sentAt
 		}
@@ -108,9 +111,5 @@ func (b *Batch) scanEvent(s *scanner) error {
 		e.notObject, err = s.value()
 		return err
 	}
-	return s.object(func(name []byte) error {
-		value, err := s.value()
-		e.set(name, value)
-		return err
-	})
+	return e.scanMembers(s)
 }

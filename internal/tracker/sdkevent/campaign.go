@@ -13,14 +13,10 @@ import (
 // FillCampaign sets a missing or empty context.campaign from the page's URL. It adds nothing that would put
 // the event over its size limit.
 func (e *Event) FillCampaign() {
-	const marker = "utm"
-	if len(e.context)+len(e.properties) > rules.EventMax {
+	if !e.lacksCampaign() || e.context.size()+len(e.properties) > rules.EventMax {
 		return
 	}
-	if !bytes.Contains(e.context, []byte(marker)) && !bytes.Contains(e.properties, []byte(marker)) {
-		return
-	}
-	if !e.lacksCampaign() {
+	if marker := []byte("utm"); !e.context.contains(marker) && !bytes.Contains(e.properties, marker) {
 		return
 	}
 	campaign := e.pageCampaign()
@@ -29,18 +25,18 @@ func (e *Event) FillCampaign() {
 	}
 	text, _ := json.Marshal(campaign) // cannot fail for strings
 	sent := e.context
-	e.context = with(sent, "campaign", text)
-	if len(e.JSON()) > rules.EventMax {
+	e.context.set("campaign", text)
+	if e.size() > rules.EventMax {
 		e.context = sent
 	}
 }
 
 // lacksCampaign reports whether the context has room for a campaign, and none yet.
 func (e *Event) lacksCampaign() bool {
-	if len(e.context) > 0 && e.context[0] != '{' {
+	if e.context.isWrongType() {
 		return false
 	}
-	return len(bytes.Trim(lookup(e.context, "campaign"), "{} \t\r\n")) == 0
+	return len(bytes.Trim(e.context.get("campaign"), "{} \t\r\n")) == 0
 }
 
 // pageCampaign reads the campaign where a session's entry reads its page. The url among the properties of other calls
@@ -51,7 +47,7 @@ func (e *Event) pageCampaign() map[string]string {
 			return campaign
 		}
 	}
-	return campaignOfPage(lookup(e.context, "page"))
+	return campaignOfPage(e.context.get("page"))
 }
 
 // campaignOfPage tries search first, because url may be the page's canonical one.

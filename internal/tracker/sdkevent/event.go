@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// Event is one event as an SDK sent it. Each field holds a member's JSON text, or
-// nil if the member is absent.
+// Event is one event as an SDK sent it. Each slice holds a member's JSON text, or
+// nil if the member is absent. A copy of an event does not see the later changes of the original.
 type Event struct {
 	notObject []byte // the whole value if it is no object; all other fields are then unused
 
@@ -22,9 +22,11 @@ type Event struct {
 	userID, anonymousID, previousID, groupID []byte
 	messageID, timestamp                     []byte
 	originalTimestamp, sentAt, receivedAt    []byte
-	properties, traits, context              []byte
-	batchContext                             []byte
+	properties, traits                       []byte
 	withdrawal                               []byte // see OnlyWithdraws; never stored as it was sent
+
+	context      editable
+	batchContext *editable // shared by the events of a batch; nil if it has none
 
 	visitorToken []byte // taken out of the context, so that it is never stored
 	verified     []byte
@@ -49,16 +51,30 @@ type Source struct {
 	NewMessageID func() string
 }
 
-// set stores a member and reports whether Usher reads one of that name.
-func (e *Event) set(name, value []byte) bool {
+// scanMember reads the value of a member. It stores the value, or returns it if Usher reads no member of that name.
+func (e *Event) scanMember(s *scanner, name []byte) (unread []byte, err error) {
+	if string(name) == contextName {
+		context, err := s.editable()
+		if err == nil {
+			e.context = context
+		}
+		return nil, err
+	}
+	value, err := s.value()
 	field := e.field(name)
-	if field == nil {
-		return false
+	if err != nil || field == nil {
+		return value, err
 	}
-	if *field = value; isAbsent(value) {
-		*field = nil
-	}
-	return true
+	*field = unlessAbsent(value)
+	return nil, nil
+}
+
+// scanMembers reads the next value, which must be an object.
+func (e *Event) scanMembers(s *scanner) error {
+	return s.object(func(name []byte) error {
+		_, err := e.scanMember(s, name)
+		return err
+	})
 }
 
 func (e *Event) field(name []byte) *[]byte {
@@ -95,8 +111,6 @@ func (e *Event) field(name []byte) *[]byte {
 		return &e.properties
 	case "traits":
 		return &e.traits
-	case "context":
-		return &e.context
 	case "withdrawal":
 		return &e.withdrawal
 	default:
@@ -117,7 +131,7 @@ func (e *Event) Normalize(src *Source) {
 		e.name = lookup(e.properties, "name")
 	}
 	if e.traits == nil && e.is("identify") {
-		e.traits = lookup(e.context, "traits")
+		e.traits = e.context.get("traits")
 	}
 	e.normalizeMessageID(src)
 	e.normalizeContext(src)
@@ -144,18 +158,22 @@ func (e *Event) normalizeMessageID(src *Source) {
 // adds the visitor's address. It takes the visitor token out.
 func (e *Event) normalizeContext(src *Source) {
 	if e.batchContext != nil {
-		e.context = merge(e.batchContext, e.context)
+		e.context = merge(e.batchContext, &e.context)
 	}
-	if e.visitorToken = lookup(e.context, visitorTokenName); e.visitorToken != nil {
-		e.context = with(e.context, visitorTokenName, nil)
+	e.visitorToken = e.context.get(visitorTokenName)
+	if e.visitorToken != nil {
+		e.context.set(visitorTokenName, nil)
 	}
 	switch {
-	case !src.KeepAddress && bytes.Contains(e.context, []byte(`"ip"`)):
-		e.context = with(e.context, "ip", nil)
-	case src.KeepAddress && src.Address != "" && !e.Forwarded() && lookup(e.context, "ip") == nil:
-		e.context = with(e.context, "ip", quote(src.Address))
+	case !src.KeepAddress && bytes.Contains(e.context.text, []byte(`"ip"`)):
+		e.context.set("ip", nil)
+	case src.KeepAddress && src.Address != "" && !e.Forwarded() && e.context.get("ip") == nil:
+		e.context.set("ip", quote(src.Address))
 	}
 }
+
+// contextName is the member of an event that holds its context.
+const contextName = "context"
 
 // visitorTokenName is the member of the context that holds a visitor token.
 const visitorTokenName = "visitorToken"
@@ -210,28 +228,16 @@ func (e *Event) DeduplicateBy(value string) {
 func (e *Event) Forwarded() bool { return e.receivedAt != nil }
 
 // Context returns the string at a path in the event's context, or "".
-func (e *Event) Context(path ...string) string {
-	text, _ := textOf(lookup(e.context, path...))
+func (e *Event) Context(name string, below ...string) string {
+	text, _ := textOf(e.context.get(name, below...))
 	return text
-}
-
-// SetContextDefault sets context.<group>.<name>, unless the value is empty or the
-// event has a value there or in place of the group.
-func (e *Event) SetContextDefault(group, name, value string) {
-	if value == "" || len(e.context) > 2*rules.EventMax { // such an event is rejected anyway
-		return
-	}
-	members := lookup(e.context, group)
-	if (len(members) == 0 || members[0] == '{') && lookup(members, name) == nil {
-		e.context = with(e.context, group, with(members, name, quote(value)))
-	}
 }
 
 // Consents reports whether the event grants a consent category, in Segment's and
 // Jitsu's form (context.consent) or in RudderStack's (context.consentManagement).
 func (e *Event) Consents(category string) bool {
-	categories := lookup(e.context, "consent", "categoryPreferences")
-	management := lookup(e.context, "consentManagement")
+	categories := e.context.get("consent", "categoryPreferences")
+	management := e.context.get("consentManagement")
 	if len(categories)+len(management) > rules.EventMax { // too large for a valid event, and many times that if decoded
 		return false
 	}
@@ -263,9 +269,7 @@ func (e *Event) Withdrawal(identified bool, withdrawn map[string]any) []byte {
 	} else {
 		kept.anonymousID = e.anonymousID
 	}
-	o := kept.members()
-	o.add("withdrawal", []byte("true"))
-	return o.close()
+	return with(kept.JSON(), "withdrawal", []byte("true"))
 }
 
 // JSON returns the event as Usher stores it.
@@ -273,27 +277,55 @@ func (e *Event) JSON() []byte {
 	if e.notObject != nil {
 		return e.notObject
 	}
-	o := e.members()
-	return o.close()
+	out := append(make([]byte, 0, e.size()), '{')
+	for _, m := range e.members() {
+		if m.value != nil {
+			out = append(appendName(out, []byte(m.name)), m.value...)
+		}
+	}
+	if !e.context.isAbsent() {
+		out = e.context.appendTo(appendName(out, []byte(contextName)))
+	}
+	return append(out, '}')
 }
 
-func (e *Event) members() object {
-	o := make(object, 0, 256+len(e.properties)+len(e.traits)+len(e.context))
-	o.add("type", e.kind)
-	o.add("origin", e.origin)
-	o.add("verified", e.verified)
-	o.add("event", e.event)
-	o.add("name", e.name)
-	o.add("category", e.category)
-	o.add("userId", e.userID)
-	o.add("anonymousId", e.anonymousID)
-	o.add("previousId", e.previousID)
-	o.add("groupId", e.groupID)
-	o.add("messageId", e.messageID)
-	o.add("dedupId", e.dedupID)
-	o.add("timestamp", e.timestamp)
-	o.add("properties", e.properties)
-	o.add("traits", e.traits)
-	o.add("context", e.context)
-	return o
+// size returns the length of the JSON of an event that is an object.
+func (e *Event) size() int {
+	size := len("{")
+	for _, m := range e.members() {
+		if m.value != nil {
+			size += memberSize(len(m.name), len(m.value))
+		}
+	}
+	if !e.context.isAbsent() {
+		size += memberSize(len(contextName), e.context.size())
+	}
+	return max(size, len("{}"))
+}
+
+// storedMember is a member of a stored event. A nil value leaves it out.
+type storedMember struct {
+	name  string
+	value []byte
+}
+
+// members returns the members that precede the context, in their stored order.
+func (e *Event) members() [15]storedMember {
+	return [...]storedMember{
+		{"type", e.kind},
+		{"origin", e.origin},
+		{"verified", e.verified},
+		{"event", e.event},
+		{"name", e.name},
+		{"category", e.category},
+		{"userId", e.userID},
+		{"anonymousId", e.anonymousID},
+		{"previousId", e.previousID},
+		{"groupId", e.groupID},
+		{"messageId", e.messageID},
+		{"dedupId", e.dedupID},
+		{"timestamp", e.timestamp},
+		{"properties", e.properties},
+		{"traits", e.traits},
+	}
 }

@@ -62,9 +62,12 @@ func (s *scanner) value() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	end := int(s.d.InputOffset())
+	end := s.offset()
 	return s.body[end-len(value) : end : end], nil
 }
+
+// offset returns where the text that has been read ends.
+func (s *scanner) offset() int { return int(s.d.InputOffset()) }
 
 // eachMember calls visit for every member of an object, in order. It calls
 // nothing for other values.
@@ -97,6 +100,11 @@ func lookup(value []byte, path ...string) []byte {
 			}
 		})
 	}
+	return unlessAbsent(value)
+}
+
+// unlessAbsent returns a value, or nil if it counts as missing.
+func unlessAbsent(value []byte) []byte {
 	if isAbsent(value) {
 		return nil
 	}
@@ -166,31 +174,21 @@ func (o *object) close() []byte {
 	return append(*o, '}')
 }
 
-// with returns an object in which a member has another value; nil removes the
-// member. Anything but an object is treated as an empty one.
-func with(original []byte, name string, value []byte) []byte {
-	o := make(object, 0, len(original)+len(name)+len(value)+8)
-	eachMember(original, func(member, v []byte) {
-		if string(member) != name {
-			o.add(string(member), v)
-		}
-	})
-	o.add(name, value)
-	return o.close()
+// memberSize returns the length of a member in an object, with the comma or brace that follows it.
+func memberSize(name, value int) int { return len(`"":,`) + name + value }
+
+func appendName(out, name []byte) []byte {
+	out = append(appendComma(out), '"')
+	out = append(out, name...)
+	return append(out, '"', ':')
 }
 
-// merge returns an object with the members of own, after those of defaults for which own has no value.
-func merge(defaults, own []byte) []byte {
-	present := make(map[string]bool)
-	eachMember(own, func(name, value []byte) { present[string(name)] = !isAbsent(value) })
-	o := make(object, 0, len(defaults)+len(own))
-	eachMember(defaults, func(name, value []byte) {
-		if !present[string(name)] {
-			o.add(string(name), value)
-		}
-	})
-	eachMember(own, func(name, value []byte) { o.add(string(name), value) })
-	return o.close()
+// appendComma appends a comma, unless an object or a list has just begun.
+func appendComma(out []byte) []byte {
+	if last := out[len(out)-1]; last == '{' || last == '[' {
+		return out
+	}
+	return append(out, ',')
 }
 
 // finite replaces each NaN and Infinity outside a string with a number of the
@@ -222,6 +220,9 @@ func finite(text []byte) []byte {
 func isEmpty(value []byte) bool {
 	return len(value) == 0 || value[0] != '{' || !bytes.ContainsRune(value, '"')
 }
+
+// isWrongType reports whether a value is present, but no object.
+func isWrongType(value []byte) bool { return len(value) > 0 && value[0] != '{' }
 
 // hasMember reports whether an object has a member, whatever its value.
 func hasMember(object []byte, name string) (found bool) {

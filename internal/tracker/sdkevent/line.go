@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -21,10 +22,8 @@ func NormalizeLine(line []byte) []byte {
 	var e Event
 	var unread object
 	err := s.object(func(name []byte) error {
-		value, err := s.value()
-		if !e.set(name, value) {
-			unread.add(string(name), value)
-		}
+		value, err := e.scanMember(&s, name)
+		unread.add(string(name), value)
 		return err
 	})
 	if _, end := s.d.ReadToken(); err != nil || !errors.Is(end, io.EOF) {
@@ -32,14 +31,16 @@ func NormalizeLine(line []byte) []byte {
 	}
 	origin, _ := textOf(e.origin)
 	e.Normalize(&Source{Public: origin == rules.OriginPublic, KeepAddress: true})
-	o := e.members()
+	out := e.JSON()
+	open := out[:len(out)-len("}")]
 	switch {
-	case len(o) == 0:
-		o = unread
-	case len(unread) > 0 && len(o)+len(unread) < rules.EventMax:
-		o = append(append(o, ','), unread[1:]...)
+	case string(out) == "{}":
+		return unread.close()
+	case len(unread) > 0 && len(open)+len(unread) < rules.EventMax:
+		return slices.Concat(open, []byte(","), unread[len("{"):], []byte("}"))
+	default:
+		return out
 	}
-	return o.close()
 }
 
 // MayChange reports whether [NormalizeLine] can change the meaning of a line

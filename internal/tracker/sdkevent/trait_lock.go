@@ -1,7 +1,6 @@
 package sdkevent
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 
@@ -35,7 +34,7 @@ func (e *Event) DropTraits(lock TraitLock, withdraws func(name string, value []b
 	e.traits = f.traits(e.traits)
 	// The decoder takes context.traits in place of empty traits. The call did not set those, and they may be stale.
 	emptied := identifies && len(f.dropped) > 0 && string(e.traits) == "{}"
-	e.context = f.context(e.context, emptied)
+	f.context(&e.context, emptied)
 	slices.Sort(f.dropped)
 	return slices.Compact(f.dropped)
 }
@@ -52,13 +51,13 @@ type traitFilter struct {
 }
 
 // context filters context.traits, or removes it entirely, and filters members such as "traits.plan".
-func (f *traitFilter) context(context []byte, removeTraits bool) []byte {
-	if !bytes.Contains(context, []byte("traits")) && !bytes.Contains(context, []byte(`\u`)) {
-		return context
+func (f *traitFilter) context(context *editable, removeTraits bool) {
+	if !context.contains([]byte("traits")) && !context.contains([]byte(`\u`)) {
+		return
 	}
-	var kept object
+	var kept editableBuilder
 	changed := false
-	eachMember(context, func(written, sent []byte) {
+	context.each(func(written, sent []byte) {
 		name, value := memberName(written), sent
 		path, dotted := strings.CutPrefix(name, "traits.")
 		switch {
@@ -73,12 +72,11 @@ func (f *traitFilter) context(context []byte, removeTraits bool) []byte {
 			value = f.below(path+".", sent)
 		}
 		changed = changed || len(value) != len(sent)
-		kept.add(string(written), value)
+		kept.add(written, value)
 	})
-	if !changed {
-		return context
+	if changed {
+		*context = kept.close()
 	}
-	return kept.close()
 }
 
 func (f *traitFilter) traits(traits []byte) []byte { return f.below("", traits) }
@@ -133,18 +131,4 @@ func (f *traitFilter) appendMember(out []byte, prefix string, name []byte) ([]by
 		return out, err
 	}
 	return append(appendName(out, name), value...), err
-}
-
-func appendName(out, name []byte) []byte {
-	out = append(appendComma(out), '"')
-	out = append(out, name...)
-	return append(out, '"', ':')
-}
-
-// appendComma appends a comma, unless an object or a list has just begun.
-func appendComma(out []byte) []byte {
-	if last := out[len(out)-1]; last == '{' || last == '[' {
-		return out
-	}
-	return append(out, ',')
 }

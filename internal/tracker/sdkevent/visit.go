@@ -11,7 +11,7 @@ import (
 const TimezoneTrait = "timezone"
 
 // IsEcho reports whether one of Usher's own destinations has built the call.
-func (e *Event) IsEcho() bool { return lookup(e.context, "usher") != nil }
+func (e *Event) IsEcho() bool { return e.context.get("usher") != nil }
 
 // IsEcho is [Event.IsEcho] for a call's JSON.
 func IsEcho(call []byte) bool {
@@ -24,14 +24,14 @@ func IsEcho(call []byte) bool {
 // A track call has the name of its event. An identify or group call has its type as a name, but only if nothing
 // shows that it belongs to a visit: a server that reports a login passes on the visitor's anonymousId.
 func (e *Event) MarkBackground(names rules.Names) bool {
-	if len(names) == 0 || lookup(e.context, "active") != nil {
+	if len(names) == 0 || e.context.get("active") != nil {
 		return false
 	}
 	name := e.backgroundName()
 	if name == "" || !names.Has(name) {
 		return false
 	}
-	e.context = with(e.context, "active", []byte("false"))
+	e.context.set("active", []byte("false"))
 	return true
 }
 
@@ -43,7 +43,7 @@ func (e *Event) backgroundName() string {
 		name, _ := textOf(e.event)
 		return name
 	case "identify", "group":
-		if e.anonymousID == nil && isEmpty(lookup(e.context, "page")) && isEmpty(lookup(e.context, "device")) {
+		if e.anonymousID == nil && isEmpty(e.context.get("page")) && isEmpty(e.context.get("device")) {
 			return kind
 		}
 	}
@@ -60,7 +60,7 @@ func MarkBackground(call []byte, names rules.Names) []byte {
 	if !e.MarkBackground(names) {
 		return call
 	}
-	if marked := with(call, "context", e.context); len(marked) <= rules.EventMax {
+	if marked := with(call, contextName, e.context.json()); len(marked) <= rules.EventMax {
 		return marked
 	}
 	return call
@@ -77,7 +77,7 @@ func (e *Event) Timezone() string {
 // CopyTimezone adds [Event.Timezone] to the call's traits, unless it has that trait, even as null. A guest without
 // traits gets none, because a key with traits is stored for longer.
 func (e *Event) CopyTimezone(isPlaceholder func(id string) bool) {
-	traits, inContext := e.traits, lookup(e.context, "traits")
+	traits, inContext := e.traits, e.context.get("traits")
 	if hasMember(traits, TimezoneTrait) || hasMember(inContext, TimezoneTrait) {
 		return
 	}
@@ -89,11 +89,13 @@ func (e *Event) CopyTimezone(isPlaceholder func(id string) bool) {
 	if isGuest && isEmpty(traits) {
 		return
 	}
-	e.traits = with(traits, TimezoneTrait, lookup(e.context, "timezone"))
+	e.traits = with(traits, TimezoneTrait, e.context.get("timezone"))
 }
 
 func eventOf(call []byte) *Event {
+	var s scanner
+	s.reset(finite(call), call)
 	e := new(Event)
-	eachMember(call, func(name, value []byte) { e.set(name, value) })
+	_ = e.scanMembers(&s) // the members before a syntax error count
 	return e
 }

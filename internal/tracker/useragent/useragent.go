@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 )
 
 const (
@@ -26,21 +28,36 @@ type Agent struct {
 	OS, OSVersion           string
 }
 
+// defaults returns the groups that the agent gives an event's context.
+func (a Agent) defaults() []sdkevent.Defaults {
+	product := func(group, name, version string) sdkevent.Defaults {
+		return sdkevent.NewDefaults(group, sdkevent.Field{Name: "name", Value: name}, sdkevent.Field{Name: "version", Value: version})
+	}
+	return []sdkevent.Defaults{
+		sdkevent.NewDefaults("device", sdkevent.Field{Name: "type", Value: a.DeviceType}),
+		product("browser", a.Browser, a.BrowserVersion),
+		product("os", a.OS, a.OSVersion),
+	}
+}
+
 // Cache parses user agents and remembers the results. The zero value is ready, and safe for concurrent use.
 type Cache struct {
-	agents   memo[Agent]
+	agents   memo[[]sdkevent.Defaults]
 	crawlers memo[bool]
 }
 
-// Known returns what a user agent says, if [Cache.Parse] has read it lately.
-func (c *Cache) Known(text string) (agent Agent, known bool) { return c.agents.get(text) }
+// Known returns the result of [Cache.Parse], if that has read the user agent lately.
+func (c *Cache) Known(text string) (groups []sdkevent.Defaults, known bool) {
+	return c.agents.get(text)
+}
 
-// Parse reads a user agent, and returns how long that took, apart from compiling the patterns.
-func (c *Cache) Parse(text string) (Agent, time.Duration) {
+// Parse returns a user agent's device, browser and operating system, as defaults for an event's context. It also
+// returns how long that took, apart from compiling the patterns.
+func (c *Cache) Parse(text string) ([]sdkevent.Defaults, time.Duration) {
 	loadTables()
 	start := time.Now()
-	agent := c.agents.compute(text, parse)
-	return agent, time.Since(start)
+	groups := c.agents.compute(text, func(text string) []sdkevent.Defaults { return parse(text).defaults() })
+	return groups, time.Since(start)
 }
 
 // IsCrawler reports whether a user agent is a crawler's or a headless browser's, and whether that was known already.

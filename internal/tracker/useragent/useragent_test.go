@@ -2,6 +2,7 @@ package useragent
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"regexp"
 	"regexp/syntax"
 	"slices"
@@ -175,8 +176,9 @@ func TestCacheRemembersTheFirstBytes(t *testing.T) {
 	if got, known := cache.Known(text); known {
 		t.Errorf("a new user agent: got %+v, want it unknown", got)
 	}
-	want, _ := cache.Parse(text + crawlers()[0])
-	if got, known := cache.Known(text); !known || got != want || got.Browser != "Chrome" {
+	cache.Parse(text + crawlers()[0])
+	want := parse(text)
+	if got, known := cache.Known(text); !known || !reflect.DeepEqual(got, want.defaults()) || want.Browser != "Chrome" {
 		t.Errorf("got %+v, %t; want %+v with Chrome", got, known, want)
 	}
 	for _, repeated := range []bool{false, true} {

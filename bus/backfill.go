@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -104,7 +105,7 @@ func (b *Bus) updateBackfill(ctx context.Context, p int, subj string, update fun
 		if len(data) == 0 {
 			data = []byte(deletedRecord)
 		}
-		outcome, err := await(ctx, func(done func(partition.Outcome, error)) {
+		outcome, err := jsclient.Await(ctx, func(done func(partition.Outcome, error)) {
 			record := &partition.SaveSnapshot{Data: data, Revision: seq}
 			saved := func(outcome partition.Outcome, _ uint64) { done(outcome, nil) }
 			if size := int(b.nc.MaxPayload()) - snapshotHeadersMax; size > 0 && len(data) > size {
@@ -124,7 +125,7 @@ func (b *Bus) updateBackfill(ctx context.Context, p int, subj string, update fun
 
 // eraseBackfills removes the erased keys' states from p's stored backfills.
 func (b *Bus) eraseBackfills(ctx context.Context, p int, batch erasureBatch) error {
-	subjects, err := b.subjectsOf(ctx, b.inst.Snapshots().Stream(p), b.backfillPrefix(p)+"*.*")
+	subjects, err := b.client.Subjects(ctx, b.inst.Snapshots().Stream(p), b.backfillPrefix(p)+"*.*")
 	erased := func(key membership.UserKey, seq uint64) bool {
 		return batch.covers(key, func(at membership.Position) bool { return seq <= at.Seq })
 	}
@@ -140,12 +141,12 @@ func (b *Bus) eraseBackfills(ctx context.Context, p int, batch erasureBatch) err
 // purgeBackfills deletes p's backfills up to the revision of its stored checkpoint.
 func (b *Bus) purgeBackfills(ctx context.Context, p int, upTo uint64) {
 	stream := b.inst.Snapshots().Stream(p)
-	subjects, err := b.subjectsOf(ctx, stream, b.backfillPrefix(p)+">")
+	subjects, err := b.client.Subjects(ctx, stream, b.backfillPrefix(p)+">")
 	purged := make(map[uint64]bool)
 	for i := 0; err == nil && i < len(subjects); i++ {
 		if revision, _, _ := backfillRecordOf(subjects[i]); revision <= upTo && !purged[revision] {
 			purged[revision] = true
-			_, err = b.purge(ctx, stream, b.backfillSubject(p, revision, ">"), 0)
+			_, err = b.client.Purge(ctx, stream, b.backfillSubject(p, revision, ">"), 0)
 		}
 	}
 	if err != nil && ctx.Err() == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 )
@@ -110,7 +111,7 @@ func (b *Bus) awaitRetry(attempts int, err error, what string, attrs ...any) boo
 		return false
 	}
 	b.logRetry(attempts, err, what, attrs...)
-	return retry.Sleep(b.ctx, backoff(attempts)) == nil
+	return retry.Sleep(b.ctx, jsclient.Backoff(attempts)) == nil
 }
 
 // retryInBackground runs try on a goroutine until it succeeds, and then calls done. Failures
@@ -155,18 +156,18 @@ func (b *Bus) attemptAsync(n int, what string, try func(end func(error))) {
 			return
 		}
 		b.logRetry(n, err, what)
-		time.AfterFunc(backoff(n), func() { b.attemptAsync(n+1, what, try) })
+		time.AfterFunc(jsclient.Backoff(n), func() { b.attemptAsync(n+1, what, try) })
 	})
 }
 
 // store publishes m once and reports the outcome.
-func (b *Bus) store(l *limiter, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
-	b.request(l, m, b.outcomeOf(m, done))
+func (b *Bus) store(via *jsclient.Requester, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
+	via.Send(m, b.outcomeOf(m, done))
 }
 
 // storePooled is store for a write that must not be used afterwards.
-func (b *Bus) storePooled(l *limiter, w *pooledWrite, done func(outcome partition.Outcome, seq uint64)) {
-	b.submit(l, queuedRequest{m: &w.msg, pooled: w, done: b.outcomeOf(&w.msg, done)})
+func (b *Bus) storePooled(via *jsclient.Requester, w *jsclient.PooledWrite, done func(outcome partition.Outcome, seq uint64)) {
+	via.SendPooled(w, b.outcomeOf(&w.Msg, done))
 }
 
 // outcomeOf returns the handler of the response to a write. It does not retain m.
@@ -176,12 +177,12 @@ func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq ui
 		if b.ctx.Err() != nil {
 			return
 		}
-		r, err := readSwapReply(response, err)
+		r, err := jsclient.ReadAck(response, err)
 		switch {
 		case err != nil:
 			b.logDoubt(subj, size, err)
 			b.reportDoubt(func() { done(partition.Doubt, 0) })
-		case r.refused():
+		case r.Refused():
 			done(partition.Refused, 0)
 		default:
 			done(partition.Stored, r.Seq)
@@ -192,7 +193,7 @@ func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq ui
 // reportDoubt calls report after a short delay. A server without storage or a leader fails at once and the
 // partition retries at once, so they would otherwise spin.
 func (b *Bus) reportDoubt(report func()) {
-	time.AfterFunc(backoffMin, func() {
+	time.AfterFunc(jsclient.BackoffMin, func() {
 		if b.ctx.Err() == nil {
 			report()
 		}
@@ -208,11 +209,19 @@ func (b *Bus) logDoubt(subj string, size int, err error) {
 			b.log.Error("write exceeds the server's max_payload: raise it in the NATS configuration",
 				"subject", subj, "bytes", size, "max_payload", b.nc.MaxPayload())
 		}
-	case errors.As(err, new(*apiError)) && !isCode(err, codeConflict):
+	case errors.As(err, new(*jsclient.APIError)) && !jsclient.IsCode(err, jsclient.CodeConflict):
 		if b.logThrottle.allow("refused: "+err.Error(), time.Now()) {
 			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
 		}
 	default:
 		b.log.Debug("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
+	}
+}
+
+// notify signals a channel that has a buffer of one, without blocking.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

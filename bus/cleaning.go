@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -105,13 +106,13 @@ func (b *Bus) clean(ctx context.Context, all []*cleaning) error {
 // copyForward is step 1.
 func (c *cleaning) copyForward(ctx context.Context) error {
 	r := rewriter{bus: c.bus}
-	err := c.bus.readThrough(ctx, c.stream, c.upTo.End, func(m *nats.Msg, meta metadata) error {
-		class, record, err := c.classify(ctx, m, meta.seq)
+	err := c.bus.client.ScanTo(ctx, c.stream, c.upTo.End, func(m *nats.Msg, meta jsclient.Metadata) error {
+		class, record, err := c.classify(ctx, m, meta.Seq)
 		switch {
 		case err != nil:
 			return err
 		case class == neededRecord:
-			return r.add(ctx, m, meta.seq)
+			return r.add(ctx, m, meta.Seq)
 		case class == neededPart:
 			return c.bus.rewriteWithParts(ctx, c.shard, record, c.upTo.End)
 		}
@@ -149,11 +150,11 @@ func (c *cleaning) classify(ctx context.Context, m *nats.Msg, seq uint64) (messa
 }
 
 func (c *cleaning) classifyPart(ctx context.Context, subj, id string) (messageClass, messageRef, error) {
-	stored, err := c.bus.getLimitedWait(ctx, &c.bus.limiters.records, c.stream, getQuery{Last: subj})
+	stored, err := c.bus.client.Records.Get(ctx, c.stream, jsclient.Query{Last: subj})
 	if err != nil || stored == nil {
 		return unnamedPart, messageRef{}, err
 	}
-	header, err := stored.header()
+	header, err := stored.Header()
 	switch {
 	case err != nil || !namesParts(header, id):
 		return unnamedPart, messageRef{}, err
@@ -181,7 +182,7 @@ func (c *cleaning) drops(m *nats.Msg, seq uint64) bool {
 
 // finish runs the steps from 2 on. The copies are on disk from the instant synced.
 func (c *cleaning) finish(ctx context.Context, synced time.Time) error {
-	state, err := c.bus.streamState(ctx, c.stream)
+	state, err := c.bus.client.StreamState(ctx, c.stream)
 	if err != nil {
 		return err
 	}
@@ -208,27 +209,27 @@ func (c *cleaning) purge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.bus.awaitCopies(ctx, c.shard, newest.seq, time.Unix(0, newest.time)); err != nil {
+	if err := c.bus.awaitCopies(ctx, c.shard, newest.Seq, time.Unix(0, newest.Time)); err != nil {
 		return fmt.Errorf("wait for the local copies: %w", err)
 	}
 	if err := c.checkConnection(); err != nil {
 		return err
 	}
-	_, err = c.bus.purge(ctx, c.stream, "", c.upTo.End+1)
+	_, err = c.bus.client.Purge(ctx, c.stream, "", c.upTo.End+1)
 	return err
 }
 
 // verify is step 3. It returns the newest record that will be dropped.
-func (c *cleaning) verify(ctx context.Context) (newest metadata, err error) {
-	err = c.bus.readThrough(ctx, c.stream, c.upTo.End, func(m *nats.Msg, meta metadata) error {
-		class, _, err := c.classify(ctx, m, meta.seq)
+func (c *cleaning) verify(ctx context.Context) (newest jsclient.Metadata, err error) {
+	err = c.bus.client.ScanTo(ctx, c.stream, c.upTo.End, func(m *nats.Msg, meta jsclient.Metadata) error {
+		class, _, err := c.classify(ctx, m, meta.Seq)
 		switch {
 		case err != nil:
 			return err
 		case class == neededRecord || class == neededPart:
-			return c.objectIfStored(ctx, meta.seq, "has not been copied")
-		case class == unnamedPart && c.bus.Now().Sub(time.Unix(0, meta.time)).Abs() < partsWaitMax:
-			return c.objectIfStored(ctx, meta.seq, "may be a part of a save in progress")
+			return c.objectIfStored(ctx, meta.Seq, "has not been copied")
+		case class == unnamedPart && c.bus.Now().Sub(time.Unix(0, meta.Time)).Abs() < partsWaitMax:
+			return c.objectIfStored(ctx, meta.Seq, "may be a part of a save in progress")
 		case class == droppedRecord:
 			newest = meta
 			c.dropped++
@@ -241,7 +242,7 @@ func (c *cleaning) verify(ctx context.Context) (newest metadata, err error) {
 // objectIfStored returns an error unless the stream's leader has deleted the message. A consumer may read a replica
 // that has not yet stored the copy, and so still has the original.
 func (c *cleaning) objectIfStored(ctx context.Context, seq uint64, objection string) error {
-	m, err := c.bus.getMessageWait(ctx, c.stream, getQuery{Seq: seq})
+	m, err := c.bus.client.Get(ctx, c.stream, jsclient.Query{Seq: seq})
 	if err != nil || m == nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -96,8 +97,8 @@ func (b *Bus) changeCleaningRecord(ctx context.Context, shard int, change func(*
 		if err != nil {
 			return err
 		}
-		reply, err := b.compareAndSet(ctx, expecting(cleaningSubject(b.inst.Snapshots(), shard), data, seq))
-		if err != nil || !reply.refused() {
+		reply, err := b.client.Appends.Store(ctx, jsclient.Expecting(cleaningSubject(b.inst.Snapshots(), shard), data, seq))
+		if err != nil || !reply.Refused() {
 			return err
 		}
 	}
@@ -134,7 +135,7 @@ func (b *Bus) cleanedUntil(ctx context.Context) (until time.Time, err error) {
 // it again.
 func (b *Bus) beginFile(ctx context.Context, stream, prefix string) (boundary, error) {
 	at := boundary{Time: b.Now().UTC()}
-	state, err := b.streamState(ctx, stream)
+	state, err := b.client.StreamState(ctx, stream)
 	if err != nil {
 		return at, err
 	}
@@ -144,13 +145,15 @@ func (b *Bus) beginFile(ctx context.Context, stream, prefix string) (boundary, e
 		Data:    make([]byte, max(1, min(fillMax, int(b.nc.MaxPayload())-snapshotHeadersMax))),
 	}
 	for range fileMax/len(padding.Data) + 1 {
-		reply, err := retried(ctx, b.Conn, "store "+padding.Subject, func() (pubReply, error) { return b.compareAndSet(ctx, padding) })
+		reply, err := retried(ctx, b.Conn, "store "+padding.Subject, func() (jsclient.Ack, error) {
+			return b.client.Appends.Store(ctx, padding)
+		})
 		if err != nil {
 			return at, err
 		}
 		at.End = reply.Seq
 	}
-	_, err = b.purge(ctx, stream, padding.Subject, 0)
+	_, err = b.client.Purge(ctx, stream, padding.Subject, 0)
 	return at, err
 }
 

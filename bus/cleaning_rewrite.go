@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
@@ -28,7 +29,7 @@ type rewriter struct {
 
 // add rewrites a message that was read at seq, now or with its batch.
 func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
-	again := expecting(m.Subject, m.Data, seq)
+	again := jsclient.Expecting(m.Subject, m.Data, seq)
 	for name, values := range m.Header {
 		if name != nats.ExpectedLastSubjSeqHdr && name != nats.ExpectedLastSeqHdr { // the migration sets the latter
 			again.Header[name] = values
@@ -46,13 +47,13 @@ func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
 func (r *rewriter) flush(ctx context.Context) error {
 	batch := r.batch
 	r.batch, r.bytes = nil, 0
-	return r.bus.storeAll(ctx, &r.bus.limiters.snapshots, batch)
+	return r.bus.storeAll(ctx, r.bus.client.Snapshots, batch)
 }
 
 // rewriteRecords moves all records of a stream without parts or expiry to new files. The server then deletes the
 // old ones.
 func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix string) error {
-	state, err := b.streamState(ctx, stream)
+	state, err := b.client.StreamState(ctx, stream)
 	if err != nil || state.Last == 0 { // it never had a record
 		return err
 	}
@@ -61,11 +62,11 @@ func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix string) error {
 		return err
 	}
 	r := rewriter{bus: b}
-	err = b.readThrough(ctx, stream, upTo.End, func(m *nats.Msg, meta metadata) error {
+	err = b.client.ScanTo(ctx, stream, upTo.End, func(m *nats.Msg, meta jsclient.Metadata) error {
 		if isPadding(m.Subject) {
 			return nil
 		}
-		return r.add(ctx, m, meta.seq)
+		return r.add(ctx, m, meta.Seq)
 	})
 	if err != nil {
 		return fmt.Errorf("rewrite %s: %w", stream, err)
@@ -117,17 +118,17 @@ func (b *Bus) rewriteWithParts(ctx context.Context, shard int, at messageRef, la
 // purgeUnusedParts removes the parts at or before last if the record names those of id, and
 // otherwise those of id. A refusal does not tell which: it may answer a repeated request.
 func (b *Bus) purgeUnusedParts(ctx context.Context, stream, subj, id string, last uint64) error {
-	m, err := b.getMessageWait(ctx, stream, getQuery{Last: subj})
+	m, err := b.client.Get(ctx, stream, jsclient.Query{Last: subj})
 	var header nats.Header
 	if err == nil && m != nil {
-		header, err = m.header()
+		header, err = m.Header()
 	}
 	switch {
 	case err != nil:
 	case namesParts(header, id):
-		_, err = b.purge(ctx, stream, subj+".>", last+1)
+		_, err = b.client.Purge(ctx, stream, subj+".>", last+1)
 	default:
-		_, err = b.purge(ctx, stream, subj+"."+id+".>", 0)
+		_, err = b.client.Purge(ctx, stream, subj+"."+id+".>", 0)
 	}
 	return err
 }

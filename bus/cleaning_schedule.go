@@ -187,7 +187,7 @@ func (c *cleaner) compactionDue(ctx context.Context) (bool, error) {
 	if !c.compactionRest.over() {
 		return false, nil
 	}
-	bucket, err := c.bus.streamState(ctx, erasuresStream())
+	bucket, err := c.bus.client.StreamState(ctx, erasuresStream())
 	if err != nil {
 		return false, err
 	}

@@ -26,7 +26,7 @@ func newLargeSite(t *testing.T) *cleaningSite {
 	for i := range promptSnapshotsMax {
 		all = append(all, &nats.Msg{Subject: s.bus.snapshotSubject(1, membership.UserKey(fmt.Sprint("other", i))), Data: []byte("x")})
 	}
-	check(t, s.conn.storeAll(t.Context(), &s.conn.limiters.snapshots, all))
+	check(t, s.conn.storeAll(t.Context(), s.conn.client.Snapshots, all))
 	return s
 }
 

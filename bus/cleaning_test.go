@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -314,7 +315,7 @@ func TestCleaningWaitsForASaveInParts(t *testing.T) {
 	check(t, c.copyForward(t.Context()))
 	check(t, c.finish(t.Context(), time.Time{}))
 	s.wantUsers()
-	if parts, err := s.conn.subjectsOf(t.Context(), c.stream, subj+".>"); err != nil || len(parts) > 0 {
+	if parts, err := s.conn.client.Subjects(t.Context(), c.stream, subj+".>"); err != nil || len(parts) > 0 {
 		t.Errorf("parts: got %v, %v; want none, because the snapshot fits a message", parts, err)
 	}
 }
@@ -329,12 +330,12 @@ func TestCleaningMovesEveryRecord(t *testing.T) {
 	s.bus = s.open()
 	check(t, s.bus.storeWithRetry(t.Context(), &nats.Msg{Subject: s.bus.inst.Snapshots().Prefix(0) + scanMarker}))
 	c := s.beginCleaning()
-	before, err := s.bus.streamState(t.Context(), c.stream)
+	before, err := s.bus.client.StreamState(t.Context(), c.stream)
 	check(t, err)
-	gets, err := s.bus.nc.SubscribeSync(apiMessageGet + c.stream)
+	gets, err := s.bus.nc.SubscribeSync(leader.Prefix + c.stream)
 	check(t, err)
 	check(t, c.copyForward(t.Context()))
-	after, err := s.bus.streamState(t.Context(), c.stream)
+	after, err := s.bus.client.StreamState(t.Context(), c.stream)
 	check(t, err)
 	if after.First <= before.Last || after.Subjects < before.Subjects {
 		t.Errorf("the stream: got %+v, want all of %+v after its end", after, before)
@@ -386,7 +387,7 @@ func BenchmarkCleaning(b *testing.B) {
 	_, err := c.verify(b.Context())
 	check(b, err)
 	verified := b.Elapsed()
-	purged, err := s.bus.purge(b.Context(), c.stream, "", c.upTo.End+1)
+	purged, err := s.bus.client.Purge(b.Context(), c.stream, "", c.upTo.End+1)
 	if err != nil || int(purged) != b.N {
 		b.Fatalf("purged snapshots: got %d, %v; want %d", purged, err, b.N)
 	}

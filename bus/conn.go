@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
@@ -71,7 +71,8 @@ type Conn struct {
 	log *slog.Logger
 	nc  *nats.Conn
 	js  jetstream.JetStream
-	req *requests
+	// client sends what js cannot: requests that do not block, and that fail as soon as the connection breaks.
+	client *jsclient.Client
 	// clustered is set once the server has been seen in a cluster, where a stream's replicas may lag.
 	clustered atomic.Bool
 	offset    atomic.Int64 // the servers' clock minus this machine's, in nanoseconds
@@ -87,12 +88,7 @@ type Conn struct {
 	compiledEdit compiledEdit
 	tables       tableCache
 
-	limiters   limiters
-	pacedScans atomic.Int64 // that are running
-	yielding   atomic.Int32 // local copies that wait for takeovers
-	searches   atomic.Int64 // the logs that any of its buses is searching for erased keys
-	mu         sync.Mutex
-	pulls      map[*pull]struct{} // reset after a reconnect
+	searches atomic.Int64 // the logs that any of its buses is searching for erased keys
 }
 
 // Connect connects to NATS. Its errors include a remedy, except [nats.ErrAuthorization]: only the caller
@@ -101,7 +97,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	c := &Conn{cfg: cfg, log: cfg.Logger, limiters: newLimiters(cfg.RequestTimeout), pulls: make(map[*pull]struct{})}
+	c := &Conn{cfg: cfg, log: cfg.Logger}
 	err := c.retry(ctx, cfg.ConnectPatience, "connect to NATS", func() (err error) {
 		c.nc, err = nats.Connect(cfg.URL, natslink.Options(c.options()...)...)
 		return err
@@ -111,12 +107,12 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	nc := c.nc
 	c.noteCluster()
-	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &adaptiveTimeout{limit: cfg.RequestTimeout}, Plain: cfg.Name == NodeName})
+	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: jsclient.NewAdaptiveTimeout(cfg.RequestTimeout), Plain: cfg.Name == NodeName})
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(cfg.RequestTimeout)); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
 	}
-	if c.req, err = newRequests(nc, cfg.RequestTimeout); err != nil {
+	if c.client, err = jsclient.New(nc, cfg.RequestTimeout); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
 	}
@@ -164,7 +160,7 @@ func (c *Conn) Close() {
 		}
 	}
 	c.nc.Close()
-	c.req.close()
+	c.client.Close()
 	c.ingest.Close()
 }
 
@@ -225,42 +221,19 @@ func (c *Conn) disconnected(nc *nats.Conn, err error) {
 	if err != nil { // otherwise a monitor is moving the connection, and has logged why
 		c.log.Warn("connection to NATS lost", "err", err)
 	}
-	c.req.failAll(nats.ErrDisconnected)
+	c.client.Disconnected()
 }
 
 func (c *Conn) reconnected() {
 	c.log.Info("reconnected to NATS", "url", c.nc.ConnectedUrlRedacted())
 	c.noteCluster()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for p := range c.pulls {
-		p.fail(nats.ErrDisconnected)
-	}
+	c.client.Reconnected()
 }
 
 func (c *Conn) noteCluster() {
 	if c.nc.ConnectedClusterName() != "" {
 		c.clustered.Store(true)
 	}
-}
-
-func (c *Conn) track(p *pull) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pulls[p] = struct{}{}
-}
-
-// pullShare returns how many bytes one pull may request at a time.
-func (c *Conn) pullShare() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return int64(pullBytesMax / max(1, len(c.pulls)))
-}
-
-func (c *Conn) untrack(p *pull) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.pulls, p)
 }
 
 func connectError(cfg *Config, err error) error {
@@ -285,4 +258,14 @@ func jetStreamError(cfg *Config, err error) error {
 		err = fmt.Errorf("%w; the NATS cluster may be electing a leader: retry", err)
 	}
 	return err
+}
+
+// Answer sends the response to a request. The error wraps [ErrNoInbox] if the reply subject is not an inbox:
+// the requester chooses that subject and a node may publish almost anywhere, so a response could otherwise be
+// directed into a stream. Nodes must send every response through Answer.
+func Answer(request, response *nats.Msg) error {
+	if !subject.IsInbox(request.Reply) {
+		return fmt.Errorf("%w: %q", ErrNoInbox, request.Reply)
+	}
+	return request.RespondMsg(response)
 }

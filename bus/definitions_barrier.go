@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules"
@@ -89,7 +90,7 @@ func (t *revisionBarrier) allReady(b *Bus, revision uint64) (bool, error) {
 
 func (b *Bus) lowestPrepared(ctx context.Context) (least uint64, err error) {
 	n := 0
-	err = b.eachRecord(ctx, subject.BucketDefinitions, preparedKey+"*", func(m *storedMessage) error {
+	err = b.eachRecord(ctx, subject.BucketDefinitions, preparedKey+"*", func(m *jsclient.Message) error {
 		revision, err := strconv.ParseUint(string(m.Data), 10, 64)
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Subject, err)
@@ -124,7 +125,7 @@ func (b *Bus) appendTogether(p int, r partition.AppendRules, done func(partition
 // reports later than the backfills that they stand for.
 func (r *Restoration) ResetBarrier(ctx context.Context) error {
 	return r.retry(ctx, "reset the partitions' readiness for a change", func() error {
-		_, err := r.conn.purge(ctx, bucketStream(subject.BucketDefinitions), bucketSubject(subject.BucketDefinitions, preparedKey+"*"), 0)
+		_, err := r.conn.client.Purge(ctx, bucketStream(subject.BucketDefinitions), bucketSubject(subject.BucketDefinitions, preparedKey+"*"), 0)
 		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/internal/base/parallel"
@@ -249,13 +250,13 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}
-	r, err := retried(ctx, d.conn, "move the definitions' head", func() (pubReply, error) {
-		return d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
+	r, err := retried(ctx, d.conn, "move the definitions' head", func() (jsclient.Ack, error) {
+		return d.conn.client.Appends.Store(ctx, jsclient.Expecting(definitionSubject(headKey), data, from.seq))
 	})
 	if err != nil {
 		return false, fmt.Errorf("move the definitions' head to revision %d: %w", m.Revision, err)
 	}
-	return !r.refused(), nil
+	return !r.Refused(), nil
 }
 
 // publish stores the documents, and then the manifest if its revision number is free. It reports whether it
@@ -272,9 +273,9 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 	}
 	var writes []*nats.Msg
 	for key, value := range content {
-		writes = append(writes, expecting(definitionSubject(key), value, 0)) // a refusal means that the record exists
+		writes = append(writes, jsclient.Expecting(definitionSubject(key), value, 0)) // a refusal means that the record exists
 	}
-	if err := d.conn.storeAll(ctx, &d.conn.limiters.appends, writes); err != nil {
+	if err := d.conn.storeAll(ctx, d.conn.client.Appends, writes); err != nil {
 		return false, fmt.Errorf("store the definitions: %w", err)
 	}
 	if err := d.hideAhead(ctx, planned); err != nil {
@@ -317,7 +318,7 @@ func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, 
 func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool, error) {
 	stored, doubt := false, false
 	err := d.conn.retry(ctx, d.conn.cfg.Patience, "store "+key, func() error {
-		r, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(key), data, 0))
+		r, err := d.conn.client.Appends.Store(ctx, jsclient.Expecting(definitionSubject(key), data, 0))
 		if err != nil {
 			doubt = true
 			return err
@@ -442,13 +443,15 @@ func (d *Definitions) getContent(ctx context.Context, prefix string, digests []s
 	}
 	return retried(ctx, d.conn, "read definitions", func() ([][]byte, error) {
 		failed.Store(false)
-		return parallel.Map(len(digests), apiMax, get)
+		return parallel.Map(len(digests), jsclient.APIMax, get)
 	})
 }
 
-func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, error) {
-	m, err := retried(ctx, d.conn, "read "+key, func() (*storedMessage, error) { return d.conn.getLast(ctx, subject.BucketDefinitions, key) })
-	if isCode(err, codeNoStream) {
+func (d *Definitions) get(ctx context.Context, key string) (*jsclient.Message, error) {
+	m, err := retried(ctx, d.conn, "read "+key, func() (*jsclient.Message, error) {
+		return d.conn.getLast(ctx, subject.BucketDefinitions, key)
+	})
+	if jsclient.IsCode(err, jsclient.CodeNoStream) {
 		return nil, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}
 	return m, err

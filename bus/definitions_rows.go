@@ -18,6 +18,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/model"
 )
@@ -116,7 +117,7 @@ func (d *Definitions) storeRows(ctx context.Context, l storedLoad, earlier chain
 	own := link{Load: l.name, Bytes: encodedBytes}
 	for part := range slices.Chunk(packed, rowsPartBytes) {
 		own.Parts++
-		if err := d.conn.storeWithRetry(ctx, expecting(definitionSubject(l.key(strconv.Itoa(own.Parts))), part, 0)); err != nil {
+		if err := d.conn.storeWithRetry(ctx, jsclient.Expecting(definitionSubject(l.key(strconv.Itoa(own.Parts))), part, 0)); err != nil {
 			return err
 		}
 	}
@@ -124,11 +125,11 @@ func (d *Definitions) storeRows(ctx context.Context, l storedLoad, earlier chain
 	if err != nil {
 		return err
 	}
-	return d.conn.storeWithRetry(ctx, expecting(definitionSubject(l.key(chainKey)), data, 0))
+	return d.conn.storeWithRetry(ctx, jsclient.Expecting(definitionSubject(l.key(chainKey)), data, 0))
 }
 
 func (d *Definitions) purgeRows(ctx context.Context, l storedLoad) error {
-	_, err := d.conn.purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(l.key("*")), 0)
+	_, err := d.conn.client.Purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(l.key("*")), 0)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/model"
@@ -109,7 +110,7 @@ func (b *Bus) oldestReplayed(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	for p := range b.inst.Partitions {
-		first, err := b.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: 1, Next: subject.Log(p, subject.KindRules)})
+		first, err := b.client.Get(ctx, subject.LogStream(p), jsclient.Query{Seq: 1, Next: subject.Log(p, subject.KindRules)})
 		if err != nil {
 			return 0, fmt.Errorf("read %s: %w", subject.LogStream(p), err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -123,10 +124,10 @@ func (w *revisionWatch) run(ctx context.Context) error {
 	// Watch the manifests rather than the head: a revision is active even if its writer died before advancing
 	// the head.
 	prefix := definitionSubject(revisionKey)
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: max(head.seq, 1), Filters: []string{prefix + "*"}, Headers: true}
+	cfg := jsclient.ConsumerConfig{StartSeq: max(head.seq, 1), Filters: []string{prefix + "*"}, Headers: true}
 	var never atomic.Bool
 	stored := make(chan struct{}, 1)
-	p, err := w.bus.newPull(ctx, bucketStream(subject.BucketDefinitions), cfg, &never, func(m *nats.Msg, _ metadata) {
+	p, err := w.bus.client.NewPull(ctx, bucketStream(subject.BucketDefinitions), cfg, &never, func(m *nats.Msg, _ jsclient.Metadata) {
 		revision, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, prefix), 10, 64)
 		if err != nil {
 			w.bus.log.Error("a manifest has no revision", "subject", m.Subject, "err", err)
@@ -139,12 +140,12 @@ func (w *revisionWatch) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer p.stop()
-	p.fill()
+	defer p.Stop()
+	p.Fill()
 	ended := make(chan error, 1)
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w.bus.start(func() { ended <- p.wait(waiting) })
+	w.bus.start(func() { ended <- p.Wait(waiting) })
 	for {
 		select {
 		case err := <-ended:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -49,7 +50,7 @@ func (c *Conn) readOpenSessions(ctx context.Context) (rules.OpenSessions, error)
 		}
 		stored = cmp.Or(stored, &partition.Checkpoint{})
 		all[p], covered = stored.Sessions, max(covered, stored.Time)
-		next, err := c.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: stored.Seq + 1, Next: ">"})
+		next, err := c.client.Get(ctx, subject.LogStream(p), jsclient.Query{Seq: stored.Seq + 1, Next: ">"})
 		if err != nil {
 			return rules.OpenSessions{}, fmt.Errorf("read %s: %w", subject.LogStream(p), err)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules"
@@ -121,7 +122,7 @@ func (b *Bus) legacyEnd(ctx context.Context, p int) (logform.End, error) {
 // loadTakeover makes one attempt to fill a cache.
 func (c *Conn) loadTakeover(ctx context.Context, cache *logform.Cache) error {
 	return cache.Load(func() ([]byte, error) {
-		m, err := c.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(headKey)})
+		m, err := c.client.Get(ctx, bucketStream(subject.BucketDefinitions), jsclient.Query{Last: definitionSubject(headKey)})
 		if err != nil || m == nil {
 			return nil, err
 		}

@@ -28,22 +28,22 @@
 // overwrite each of a user's records. Nodes follow each shard with an unfiltered consumer; on a single
 // server they skip their own saves.
 //
-// A request's timeout restarts while the server still answers earlier ones, so that a long queue does not
-// cause retries.
-//
 // A periodic purge deletes expired exits, entries first. A TTL would expose the older entry below the expired
 // exit.
 //
 // # Files
 //
-// A file's name begins with its topic:
+// Two internal packages lie below this one. Package jsclient sends the requests to JetStream, with their limits and
+// timeouts, and reads streams through consumers. Package recordfile is the file format of the local copy.
 //
-//   - conn, bus, errors: the connection, and the [partition.Bus] on it
-//   - nats: requests to JetStream, with their limits, retries and batches; the servers' clock
+// Here, a file's name begins with its topic:
+//
+//   - conn, bus, errors: the connection, its retries and the servers' clock; the [partition.Bus] on it
 //   - install: the streams, buckets and stored settings of an installation
 //   - log: appending to, reading and purging the partitions' logs; rejected messages
 //   - transition: membership records, their retention, and their consumers
 //   - snapshot: saved users and checkpoints
+//   - file_turns: the order of requests for old records, which transitions and snapshots share
 //   - shard: the streams that hold snapshots, and the migration to them
 //   - cleaning: removing expired and replaced snapshots from a shard's old end
 //   - local: a node's copy of its partitions' snapshots, on its own disk
@@ -51,7 +51,7 @@
 //   - definitions: revisions of the audiences, and their history
 //   - records: accounts, write keys, the state of syncs and other small records
 //   - erasure: removing a user from every stream, and the erasure list
-//   - scan: reading a range of a stream
+//   - scan: reading a range of a stream for other packages
 //   - doctor: checks of the servers, the streams and the nodes
 //   - trace: spans from a log's message to its transitions
 package bus

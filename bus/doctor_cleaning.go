@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
@@ -61,7 +62,7 @@ func (c *Conn) findLateShards(ctx context.Context, inst *Installation) (late lat
 	limit := c.Now().Add(-cycle - cleaningLateMax)
 	layout := inst.Snapshots()
 	for shard, stream := range layout.Streams() {
-		stored, err := c.getMessageWait(ctx, stream, getQuery{Last: cleaningSubject(layout, shard)})
+		stored, err := c.client.Get(ctx, stream, jsclient.Query{Last: cleaningSubject(layout, shard)})
 		if err != nil {
 			return late, err
 		}
@@ -71,7 +72,7 @@ func (c *Conn) findLateShards(ctx context.Context, inst *Installation) (late lat
 			}
 			continue
 		}
-		first, err := c.getMessageWait(ctx, stream, getQuery{Seq: 1, Next: ">"})
+		first, err := c.client.Get(ctx, stream, jsclient.Query{Seq: 1, Next: ">"})
 		if err != nil {
 			return late, err
 		}

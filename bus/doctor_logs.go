@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/broker/replicas"
@@ -144,7 +145,7 @@ func observeLog(ctx context.Context, cfg Config, log *jetstream.StreamInfo, span
 	written := make([]float64, ratePeriods)
 	for i := range written {
 		since := log.TimeStamp.Add(-time.Duration(i+1) * period)
-		first, err := conn.getMessageWait(ctx, log.Config.Name, getQuery{Since: &since})
+		first, err := conn.client.Get(ctx, log.Config.Name, jsclient.Query{Since: &since})
 		if err == nil && first != nil && first.Seq < end {
 			written[i], err = conn.liveBytes(ctx, log.Config.Name, first.Seq, end)
 			end = first.Seq
@@ -166,9 +167,9 @@ func (c *Conn) liveBytes(ctx context.Context, stream string, first, end uint64) 
 		return 0, err
 	}
 	sampled := min(end-first, runSampleMax)
-	run := scan{stream: stream, cfg: consumerConfig{Want: runSampleMax}, after: first - 1, end: first + sampled - 1}
+	run := jsclient.Scan{Stream: stream, Consumer: jsclient.ConsumerConfig{Want: runSampleMax}, After: first - 1, End: first + sampled - 1}
 	bytes := 0
-	err = c.scan(ctx, &run, func(m *nats.Msg, meta metadata) error {
+	err = c.client.Scan(ctx, &run, func(m *nats.Msg, meta jsclient.Metadata) error {
 		if msg := logMessage(m, meta, logform.End{}); !isBulk(decoder, &msg) {
 			stored := nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data}
 			bytes += recordOverhead + stored.Size()

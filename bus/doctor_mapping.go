@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -32,7 +33,7 @@ func (e *examination) mapping(ctx context.Context) {
 			want := subject.LogStream(subject.Partition(token, e.inst.Partitions))
 			if stream == "" {
 				log, err := e.stream(ctx, want)
-				if isMissing(err) {
+				if jsclient.IsMissing(err) {
 					continue // the streams check reports it
 				}
 				leaderless := err == nil && log.CachedInfo().Cluster != nil && log.CachedInfo().Cluster.Leader == ""
@@ -123,7 +124,7 @@ func (e *examination) probe(ctx context.Context, subj string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r, err := readPubReply(response.Data)
+	r, err := jsclient.ParseAck(response.Data)
 	return r.Stream, err
 }
 

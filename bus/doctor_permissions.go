@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
@@ -53,11 +54,11 @@ const codeStreamMismatch = 10056
 // canCreateConsumers reports whether JetStream itself answers a consumer request. The probe is invalid, so it
 // creates nothing. A node's proxy for other accounts refuses it with another code.
 func (e *examination) canCreateConsumers() bool {
-	_, err := readSwapReply(e.request(&nats.Msg{
-		Subject: apiConsumerCreate + subject.StreamTransitions + "." + probeStream,
+	_, err := jsclient.ReadAck(e.request(&nats.Msg{
+		Subject: jsclient.APIConsumerCreate + subject.StreamTransitions + "." + probeStream,
 		Data:    []byte(`{"stream_name": "` + probeStream + `", "config": {"deliver_subject": "` + probeStream + `"}}`),
 	}))
-	return isCode(err, codeStreamMismatch)
+	return jsclient.IsCode(err, codeStreamMismatch)
 }
 
 // otherClients returns the user and connection names of the clients, other than nodes, in the nodes' account.

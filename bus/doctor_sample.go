@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
@@ -38,20 +39,20 @@ func (c *Conn) sampleLogs(ctx context.Context, partitions int, timeout time.Dura
 // sampleLog visits the last n messages of a log.
 func (c *Conn) sampleLog(ctx context.Context, p int, n uint64, legacy logform.End, timeout time.Duration, visit sampleVisitor) error {
 	stream := subject.LogStream(p)
-	var state streamState
+	var state jsclient.StreamState
 	err := c.retry(ctx, timeout, "get the state of "+stream, func() (err error) {
-		state, err = c.streamState(ctx, stream)
+		state, err = c.client.StreamState(ctx, stream)
 		return err
 	})
 	if err != nil || state.Messages == 0 {
 		return err
 	}
 	from := max(state.First, state.Last-min(state.Last, n)+1)
-	s := scan{stream: stream, after: from - 1, end: state.Last, resume: c.resumeWithin(ctx, timeout, "sample "+stream)}
+	s := jsclient.Scan{Stream: stream, After: from - 1, End: state.Last, Resume: jsclient.ResumeWithin(ctx, c.log, timeout, "sample "+stream)}
 	var covered int64
-	return c.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
+	return c.client.Scan(ctx, &s, func(m *nats.Msg, meta jsclient.Metadata) error {
 		if covered == 0 && from > 1 {
-			covered = meta.time
+			covered = meta.Time
 		}
 		msg := logMessage(m, meta, legacy)
 		visit(&msg, covered)

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/replicas"
 )
@@ -118,7 +119,7 @@ func (e *examination) balance(streams []jetstream.Stream) {
 }
 
 func (e *examination) noStream(name string, err error) {
-	if isMissing(err) {
+	if jsclient.IsMissing(err) {
 		if name == bucketStream(subject.BucketDefinitions) {
 			e.add(Failure, checkStreams, name, "the stream is missing, and nothing can be evaluated without definitions", "restore a backup with `usher restore`; this stream cannot be recreated")
 			return

@@ -1,17 +1,13 @@
 package bus
 
 import (
-	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -146,41 +142,6 @@ func TestMappedPartitions(t *testing.T) {
 		reached[tokens[0]] = subject.StreamRejected
 		if got := mappedPartitions(reached, installed); got != 0 {
 			t.Errorf("a mapping of another sort: found %d, want none", got)
-		}
-	}
-}
-
-// TestPasses checks which errors are transient.
-func TestPasses(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		err  error
-		want bool
-	}{
-		{errTimeout, true},
-		{fmt.Errorf("read: %w", nats.ErrNoResponders), true},
-		{fmt.Errorf("store: %w", jetstream.ErrNoStreamResponse), true},
-		{nats.ErrNoServers, true},
-		{nats.ErrDisconnected, true},
-		{nats.ErrReconnectBufExceeded, true},
-		{&net.OpError{Op: "dial", Err: errors.New("connection refused")}, true},
-		{context.DeadlineExceeded, true},
-		{&apiError{Code: 503, ErrCode: 10008}, true},                       // no leader
-		{&apiError{Code: 503, ErrCode: 10023}, true},                       // insufficient resources
-		{&jetstream.APIError{Code: 400, ErrorCode: 10005}, true},           // no suitable peers
-		{&jetstream.APIError{Code: 503, ErrorCode: 10008}, true},           // no leader
-		{&apiError{Code: 400, ErrCode: codeConflict}, true},                // another write
-		{&apiError{Code: 400, ErrCode: codeWrongLast}, false},              // permanently refused
-		{&apiError{Code: 404, ErrCode: codeNoStream}, false},               // not there
-		{&jetstream.APIError{Code: 500, ErrorCode: codeNoReplicas}, false}, // no cluster
-		{&jetstream.APIError{Code: 503, ErrorCode: codeNotEnabled}, false}, // no JetStream
-		{nats.ErrAuthorization, false},
-		{nats.ErrMaxPayload, false},
-		{ErrFixed, false},
-		{errors.New("x509: unknown authority"), false},
-	} {
-		if got := Passes(tt.err); got != tt.want {
-			t.Errorf("%v passes: %v, want %v", tt.err, got, tt.want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -41,7 +42,7 @@ func sampleSnapshots(ctx context.Context, conn *Conn, inst *Installation, since 
 	s := snapshotSampler{conn: conn, layout: inst.Snapshots()}
 	shards := len(s.layout.Streams())
 	s.scale = float64(inst.Partitions) / float64((inst.Partitions+shards-1)/shards)
-	state, err := conn.streamState(ctx, s.layout.Stream(0))
+	state, err := conn.client.StreamState(ctx, s.layout.Stream(0))
 	if err != nil || state.Messages == 0 {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func sampleSnapshots(ctx context.Context, conn *Conn, inst *Installation, since 
 		return s.sample, err
 	}
 	recent := state.Last + 1
-	m, err := conn.getMessageWait(ctx, s.layout.Stream(0), getQuery{Since: &since})
+	m, err := conn.client.Get(ctx, s.layout.Stream(0), jsclient.Query{Since: &since})
 	if err != nil {
 		return nil, err
 	}
@@ -80,15 +81,15 @@ func (s *snapshotSampler) readRuns(ctx context.Context, first, end, runs uint64)
 func (s *snapshotSampler) readRun(ctx context.Context, first, end uint64, limit int) error {
 	begin := len(s.sample)
 	next, read := end, 0
-	run := scan{stream: s.layout.Stream(0), cfg: consumerConfig{Want: runSampleMax}, after: max(first, 1) - 1, end: end - 1}
-	err := s.conn.scan(ctx, &run, func(m *nats.Msg, meta metadata) error {
+	run := jsclient.Scan{Stream: s.layout.Stream(0), Consumer: jsclient.ConsumerConfig{Want: runSampleMax}, After: max(first, 1) - 1, End: end - 1}
+	err := s.conn.client.Scan(ctx, &run, func(m *nats.Msg, meta jsclient.Metadata) error {
 		if key, ok := s.layout.Key(m.Subject); ok && len(m.Data) > 0 {
 			s.sample = append(s.sample, sampledSnapshot{key: membership.UserKey(key), data: bytes.Clone(m.Data)})
 		}
 		read++
 		if read == limit {
-			next = meta.seq + 1
-			return errEnough
+			next = meta.Seq + 1
+			return jsclient.ErrEnough
 		}
 		return nil
 	})

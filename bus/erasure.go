@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/broker/logform"
@@ -185,7 +186,7 @@ func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure, runn
 
 // coversRejected reports whether the batch erases a rejected message. One that arrived on another user's
 // subject is stored under that user's partition.
-func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta metadata) (covered bool) {
+func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta jsclient.Metadata) (covered bool) {
 	if m.Subject == subject.Rejected(p) {
 		key, readable := ownerOf(m)
 		if !readable {
@@ -196,7 +197,7 @@ func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta me
 		}
 	}
 	for _, key := range mentionedKeys(m) {
-		covered = es.covers(key, func(at membership.Position) bool { return meta.time/int64(time.Millisecond) <= at.At }) || covered
+		covered = es.covers(key, func(at membership.Position) bool { return meta.Time/int64(time.Millisecond) <= at.At }) || covered
 	}
 	return covered
 }
@@ -207,12 +208,12 @@ func (b *Bus) eraseLogged(ctx context.Context, p int, es erasureBatch, latest ui
 	for key := range es {
 		terms = append(terms, logfilter.TermOf(string(key)))
 	}
-	found, err := b.searchLog(ctx, p, logSearch{terms: terms, match: func(m *nats.Msg, meta metadata) bool {
+	found, err := b.searchLog(ctx, p, logSearch{terms: terms, match: func(m *nats.Msg, meta jsclient.Metadata) bool {
 		key, readable := ownerOf(m)
 		if !readable {
-			return meta.seq < latest
+			return meta.Seq < latest
 		}
-		return es.covers(key, func(at membership.Position) bool { return meta.seq < at.Seq })
+		return es.covers(key, func(at membership.Position) bool { return meta.Seq < at.Seq })
 	}})
 	if err != nil {
 		return fmt.Errorf("erase from %s: %w", subject.LogStream(p), err)
@@ -221,7 +222,7 @@ func (b *Bus) eraseLogged(ctx context.Context, p int, es erasureBatch, latest ui
 }
 
 func (b *Bus) eraseRejected(ctx context.Context, p int, es erasureBatch, latest uint64) error {
-	found, err := b.findAll(inBackground(ctx), subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool {
+	found, err := b.client.FindAll(jsclient.InBackground(ctx), subject.StreamRejected, nil, func(m *nats.Msg, meta jsclient.Metadata) bool {
 		return es.coversRejected(p, latest, m, meta)
 	})
 	if err != nil {
@@ -230,14 +231,17 @@ func (b *Bus) eraseRejected(ctx context.Context, p int, es erasureBatch, latest 
 	return b.eraseMessages(ctx, p, subject.StreamRejected, found)
 }
 
+// erasePauseMax bounds the pause after erasing a message, which otherwise lasts as long as the erasure took.
+const erasePauseMax = 100 * time.Millisecond
+
 func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []uint64) error {
 	x := b.eraser(p)
 	x.left.Add(int64(len(seqs)))
 	for i, seq := range seqs {
 		b.overwriting.Lock()
 		began := time.Now()
-		err := b.eraseMessage(ctx, stream, seq)
-		time.Sleep(min(time.Since(began), pacedPauseMax)) // the other streams need the disk too
+		err := b.client.EraseMessage(ctx, stream, seq)
+		time.Sleep(min(time.Since(began), erasePauseMax)) // the other streams need the disk too
 		b.overwriting.Unlock()
 		if err != nil {
 			x.left.Add(int64(i - len(seqs)))
@@ -278,8 +282,8 @@ func (b *Bus) eraseTransitions(ctx context.Context, p int, e *pendingErasure, re
 
 // transitionsOn returns the transitions that match one user's filter, those of each subject in order. For a
 // consumer with that filter, the server would search the whole stream, and store no transition meanwhile.
-func (b *Bus) transitionsOn(ctx context.Context, filter string) (all []*storedMessage, err error) {
-	subjects, err := b.subjectsOf(ctx, subject.StreamTransitions, filter)
+func (b *Bus) transitionsOn(ctx context.Context, filter string) (all []*jsclient.Message, err error) {
+	subjects, err := b.client.Subjects(ctx, subject.StreamTransitions, filter)
 	if err != nil {
 		return nil, err
 	}
@@ -289,7 +293,7 @@ func (b *Bus) transitionsOn(ctx context.Context, filter string) (all []*storedMe
 			return nil, err
 		}
 		for _, m := range history {
-			all = append(all, (*storedMessage)(m))
+			all = append(all, (*jsclient.Message)(m))
 		}
 	}
 	return all, nil
@@ -309,10 +313,10 @@ func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error
 		if err := b.eraseOwned(ctx, owned, e.Before.At); err != nil {
 			return err
 		}
-		if _, err := b.purge(ctx, stream, subj+".>", seq+1); err != nil { // its parts
+		if _, err := b.client.Purge(ctx, stream, subj+".>", seq+1); err != nil { // its parts
 			return err
 		}
-		if _, err := b.purge(ctx, stream, subj, seq+1); err != nil {
+		if _, err := b.client.Purge(ctx, stream, subj, seq+1); err != nil {
 			return err
 		}
 	}
@@ -345,8 +349,8 @@ func mentionedKeys(m *nats.Msg) []membership.UserKey {
 
 // positionedBefore reports whether a transition precedes a position. A message without a position was not
 // written by Usher, and counts as earlier.
-func positionedBefore(m *storedMessage, before membership.Position) bool {
-	header, _ := m.header() // nil if it is invalid
+func positionedBefore(m *jsclient.Message, before membership.Position) bool {
+	header, _ := m.Header() // nil if it is invalid
 	pos, err := membership.ParsePosition(header.Get(subject.HeaderPosition))
 	return err != nil || pos.Compare(before) < 0
 }

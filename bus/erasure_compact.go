@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
@@ -87,14 +88,14 @@ func (c *Conn) scheduledCompaction(ctx context.Context) (Compaction, error) {
 	if err != nil || len(marks) == 0 {
 		return Compaction{}, err
 	}
-	since := waitingSince(slices.MinFunc(marks, func(a, b *storedMessage) int { return waitingSince(a).Compare(waitingSince(b)) }))
+	since := waitingSince(slices.MinFunc(marks, func(a, b *jsclient.Message) int { return waitingSince(a).Compare(waitingSince(b)) }))
 	inst, err := c.Installation(ctx)
 	if err != nil {
 		return Compaction{}, err
 	}
 	var snapshots uint64
 	for _, stream := range inst.Snapshots().Streams() {
-		state, err := c.streamState(ctx, stream)
+		state, err := c.client.StreamState(ctx, stream)
 		if err != nil {
 			return Compaction{}, err
 		}
@@ -107,7 +108,7 @@ func (c *Conn) scheduledCompaction(ctx context.Context) (Compaction, error) {
 }
 
 // waitingSince returns the time of the oldest erasure that a mark stands for.
-func waitingSince(mark *storedMessage) time.Time {
+func waitingSince(mark *jsclient.Message) time.Time {
 	since, err := time.Parse(time.RFC3339Nano, string(mark.Data))
 	if err != nil {
 		return mark.Time
@@ -121,7 +122,7 @@ func markValue(since time.Time) []byte { return since.UTC().AppendFormat(nil, ti
 // steady erasures would put the compaction off for ever.
 func (b *Bus) markErased(ctx context.Context, p int) error {
 	mark := &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")}
-	earlier, err := b.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: mark.Subject})
+	earlier, err := b.client.Get(ctx, bucketStream(subject.BucketInstallation), jsclient.Query{Last: mark.Subject})
 	if err != nil {
 		return err
 	}
@@ -141,9 +142,9 @@ func (b *Bus) erasedSubject(p int) string {
 
 // erasureMarks returns the marks of erasures whose old copies may still be on disk. One from before the
 // migration names no shard, and needs none: only current records were copied.
-func (c *Conn) erasureMarks(ctx context.Context) (marks []*storedMessage, err error) {
+func (c *Conn) erasureMarks(ctx context.Context) (marks []*jsclient.Message, err error) {
 	for _, filter := range []string{erasedKey, erasedKey + ".*"} {
-		err := c.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
+		err := c.eachRecord(ctx, subject.BucketInstallation, filter, func(m *jsclient.Message) error {
 			marks = append(marks, m)
 			return nil
 		})
@@ -155,8 +156,8 @@ func (c *Conn) erasureMarks(ctx context.Context) (marks []*storedMessage, err er
 }
 
 // isMarked reports whether one of the marks is a shard's.
-func (b *Bus) isMarked(marks []*storedMessage, shard int) bool {
-	return slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) })
+func (b *Bus) isMarked(marks []*jsclient.Message, shard int) bool {
+	return slices.ContainsFunc(marks, func(m *jsclient.Message) bool { return m.Subject == b.erasedSubject(shard) })
 }
 
 // compactAfterErasure cleans the marked shards. The marks stay while a search for leftovers is due, because
@@ -215,9 +216,9 @@ func (b *Bus) rewriteKeyedRecords(ctx context.Context) error {
 
 // finishCompaction removes the marks that a compaction has covered, and logs what is left on disk. A later mark
 // stays, and waits from the compaction's beginning.
-func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRaftLogs bool, begun time.Time) error {
+func (b *Bus) finishCompaction(ctx context.Context, marks []*jsclient.Message, inRaftLogs bool, begun time.Time) error {
 	for _, mark := range marks {
-		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {
+		if _, err := b.client.Purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {
 			return err
 		}
 	}
@@ -229,7 +230,7 @@ func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRa
 		if !waitingSince(mark).Before(begun) {
 			continue
 		}
-		if err := b.storeWithRetry(ctx, expecting(mark.Subject, markValue(begun), mark.Seq)); err != nil {
+		if err := b.storeWithRetry(ctx, jsclient.Expecting(mark.Subject, markValue(begun), mark.Seq)); err != nil {
 			return err
 		}
 	}
@@ -254,7 +255,7 @@ func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRa
 // below the first message deletes it and changes nothing else, unless that message has sequence 1.
 func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err error) {
 	for purged := uint64(0); ; {
-		state, err := b.streamState(ctx, stream)
+		state, err := b.client.StreamState(ctx, stream)
 		if err != nil || state.First <= 1 { // a purge below 0 would remove everything
 			return state.Last == 0, err
 		}
@@ -262,7 +263,7 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 			return true, nil
 		}
 		purged = state.First
-		if _, err := b.purge(ctx, stream, "", purged); err != nil {
+		if _, err := b.client.Purge(ctx, stream, "", purged); err != nil {
 			return false, err
 		}
 	}
@@ -285,7 +286,7 @@ func (b *Bus) awaitCleanCheckpoints(ctx context.Context) error {
 		if !listed {
 			return nil
 		}
-		if err := retry.Sleep(ctx, backoffMin); err != nil {
+		if err := retry.Sleep(ctx, jsclient.BackoffMin); err != nil {
 			return err
 		}
 	}

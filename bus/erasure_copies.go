@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/wire/logfilter"
@@ -64,7 +65,7 @@ func (b *Bus) eraseCopiesIn(ctx context.Context, p int, byActor map[string]parti
 		terms = append(terms, logfilter.TermOf(actor))
 	}
 	transfers := subject.Log(p, subject.KindTransfers)
-	found, err := b.searchLog(ctx, p, logSearch{terms: terms, kind: subject.KindTransfers, match: func(m *nats.Msg, _ metadata) bool {
+	found, err := b.searchLog(ctx, p, logSearch{terms: terms, kind: subject.KindTransfers, match: func(m *nats.Msg, _ jsclient.Metadata) bool {
 		if m.Subject != transfers {
 			return false
 		}

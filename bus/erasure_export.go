@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -222,7 +223,7 @@ func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) 
 		}
 	}
 	for stream, keysOf := range sources {
-		_, err := b.findAll(ctx, stream, nil, func(m *nats.Msg, _ metadata) bool {
+		_, err := b.client.FindAll(ctx, stream, nil, func(m *nats.Msg, _ jsclient.Metadata) bool {
 			for _, key := range keysOf(m) {
 				found.note(key)
 			}
@@ -246,7 +247,7 @@ func (b *Bus) importInto(ctx context.Context, p int, from *Erasures, outside *ke
 	if err != nil {
 		return 0, err
 	}
-	log, err := b.streamState(ctx, subject.LogStream(p))
+	log, err := b.client.StreamState(ctx, subject.LogStream(p))
 	if err != nil {
 		return 0, err
 	}
@@ -270,7 +271,7 @@ func (b *Bus) importInto(ctx context.Context, p int, from *Erasures, outside *ke
 // listedIn returns the erasures that an import calls for in p, whose log ends at last.
 func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet, own *partition.ErasureList) ([]*pendingErasure, error) {
 	found := &keySet{outside.list, maps.Clone(outside.keys)}
-	_, err := b.find(ctx, subject.LogStream(p), consumerConfig{Deliver: deliverAll}, last, func(m *nats.Msg, _ metadata) bool {
+	_, err := b.client.Find(ctx, subject.LogStream(p), jsclient.ConsumerConfig{}, last, func(m *nats.Msg, _ jsclient.Metadata) bool {
 		if key, readable := ownerOf(m); readable && key != "" {
 			found.note(key)
 		}

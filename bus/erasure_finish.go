@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/gap"
 	"github.com/usher-audiences/usher/internal/broker/leader"
@@ -76,7 +77,7 @@ func (b *Bus) finishErasuresIfDue(ctx context.Context, stoppedServer string, las
 			_, err = b.eraseOrphans(ctx)
 		}
 		if err == nil { // a refusal leaves a newer request for a search
-			_, err = b.compareAndSet(ctx, expecting(record, []byte(now.searched.Format(time.RFC3339)+" "+server), seq))
+			_, err = b.client.Appends.Store(ctx, jsclient.Expecting(record, []byte(now.searched.Format(time.RFC3339)+" "+server), seq))
 		}
 	}
 	if err == nil {
@@ -129,7 +130,7 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 
 // noteReplaced records, for each full membership record, the last transition that the stream's limit may have removed.
 // The transitions of a subject must be adjacent and in order.
-func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) error {
+func (b *Bus) noteReplaced(ctx context.Context, transitions []*jsclient.Message) error {
 	for i := 0; i+gap.Kept <= len(transitions); i++ {
 		first := i == 0 || transitions[i].Subject != transitions[i-1].Subject
 		if !first || transitions[i].Subject != transitions[i+gap.Kept-1].Subject {
@@ -150,17 +151,17 @@ func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) er
 // eraseReplaced deletes the transitions of erased users whose noted transition has returned, and the expired notes.
 func (b *Bus) eraseReplaced(ctx context.Context, erased *BlockedKeys, checkpoints []*partition.Checkpoint) error {
 	users := 0
-	err := b.eachRecord(ctx, subject.BucketInstallation, replacedPrefix+"*", func(note *storedMessage) error {
+	err := b.eachRecord(ctx, subject.BucketInstallation, replacedPrefix+"*", func(note *jsclient.Message) error {
 		if b.Now().Sub(note.Time) > replacedKept {
-			_, err := b.purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1)
+			_, err := b.client.Purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1)
 			return err
 		}
 		seq, _ := strconv.ParseUint(string(note.Data), 10, 64) // a note is only a hint: the erasure list decides
-		m, err := b.getMessageWait(ctx, subject.StreamTransitions, getQuery{Seq: max(seq, 1)})
+		m, err := b.client.Get(ctx, subject.StreamTransitions, jsclient.Query{Seq: max(seq, 1)})
 		if err != nil || m == nil {
 			return err
 		}
-		header, _ := m.header() // nil if it is invalid
+		header, _ := m.Header() // nil if it is invalid
 		e, ok := erased.erasureOf(m.Subject, header)
 		if !ok {
 			return nil
@@ -198,11 +199,12 @@ func (b *BlockedKeys) erasureOf(subj string, header nats.Header) (partition.Eras
 }
 
 func (b *Bus) findErasedTransitions(ctx context.Context, erased *BlockedKeys, found leftovers) error {
-	state, err := b.streamState(ctx, subject.StreamTransitions)
+	state, err := b.client.StreamState(ctx, subject.StreamTransitions)
 	if err != nil {
 		return err
 	}
-	_, err = b.find(ctx, subject.StreamTransitions, consumerConfig{Deliver: deliverAll, Headers: true}, state.Last, func(m *nats.Msg, _ metadata) bool {
+	headers := jsclient.ConsumerConfig{Headers: true}
+	_, err = b.client.Find(ctx, subject.StreamTransitions, headers, state.Last, func(m *nats.Msg, _ jsclient.Metadata) bool {
 		if e, ok := erased.erasureOf(m.Subject, m.Header); ok {
 			found[e.Key] = e
 		}
@@ -237,7 +239,7 @@ func (b *Bus) findErasedSnapshots(ctx context.Context, erased *BlockedKeys, foun
 		if !allShards && !b.isMarked(marks, shard) {
 			continue
 		}
-		state, err := b.streamState(ctx, stream)
+		state, err := b.client.StreamState(ctx, stream)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules"
@@ -68,14 +69,14 @@ func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partitio
 		if err != nil {
 			return err
 		}
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: d.From}
-		found, err := b.find(ctx, subject.LogStream(p), cfg, d.Below-1, func(m *nats.Msg, meta metadata) bool {
+		cfg := jsclient.ConsumerConfig{StartSeq: d.From}
+		found, err := b.client.Find(ctx, subject.LogStream(p), cfg, d.Below-1, func(m *nats.Msg, meta jsclient.Metadata) bool {
 			msg := logMessage(m, meta, legacy)
 			return list.Drops(&msg)
 		})
 		for i := 0; err == nil && i < len(found); i++ {
 			begun := time.Now()
-			if err = b.eraseMessage(ctx, subject.LogStream(p), found[i]); err == nil {
+			if err = b.client.EraseMessage(ctx, subject.LogStream(p), found[i]); err == nil {
 				err = retry.Sleep(ctx, time.Since(begun))
 			}
 		}
@@ -97,13 +98,13 @@ func (c *Conn) readErasures(ctx context.Context, p int) (in partition.ErasuresRe
 		return in, err
 	}
 	all := erasuresSubject(p, ">")
-	last, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: all})
+	last, err := c.client.Get(ctx, erasuresStream(), jsclient.Query{Last: all})
 	if err != nil || last == nil {
 		return in, err
 	}
-	// A tombstone that is stored again moves to the end, so the sweep goes on to there.
-	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{all}}
-	err = c.sweep(ctx, erasuresStream(), cfg, math.MaxUint64, func(m *nats.Msg, _ metadata) error {
+	// A tombstone that is stored again moves to the end, so the read goes on to there.
+	cfg := jsclient.ConsumerConfig{Filters: []string{all}}
+	err = c.client.Read(ctx, erasuresStream(), cfg, math.MaxUint64, func(m *nats.Msg, _ jsclient.Metadata) error {
 		if m.Subject == erasuresSubject(p, "edited") {
 			return json.Unmarshal(m.Data, &in.Edited)
 		}
@@ -116,7 +117,7 @@ func (c *Conn) readErasures(ctx context.Context, p int) (in partition.ErasuresRe
 }
 
 func (c *Conn) readSecrets(ctx context.Context) (secrets [][]byte, revision uint64, err error) {
-	m, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: secretsSubject()})
+	m, err := c.client.Get(ctx, erasuresStream(), jsclient.Query{Last: secretsSubject()})
 	if err != nil || m == nil {
 		return nil, 0, err
 	}
@@ -144,7 +145,7 @@ func (c *Conn) ensureSecrets(ctx context.Context) ([][]byte, error) {
 // storeSecrets does nothing if the record has another revision by now.
 func (c *Conn) storeSecrets(ctx context.Context, secrets [][]byte, revision uint64) error {
 	data, _ := json.Marshal(secrets) // cannot fail: bytes
-	return c.storeWithRetry(ctx, expecting(secretsSubject(), data, revision))
+	return c.storeWithRetry(ctx, jsclient.Expecting(secretsSubject(), data, revision))
 }
 
 func (c *Conn) storeTombstones(ctx context.Context, p int, all []partition.Tombstone) error {
@@ -172,8 +173,8 @@ func (c *Conn) erasuresOf(ctx context.Context, key membership.UserKey, partition
 	}
 	var found []partition.Tombstone
 	for _, hash := range partition.NewErasureList(secrets, nil).Hashes(key) {
-		for q := (getQuery{Seq: 1, Next: erasuresSubject(p, hash+".*")}); ; {
-			m, err := c.getMessageWait(ctx, erasuresStream(), q)
+		for q := (jsclient.Query{Seq: 1, Next: erasuresSubject(p, hash+".*")}); ; {
+			m, err := c.client.Get(ctx, erasuresStream(), q)
 			if err != nil {
 				return nil, p, err
 			}
@@ -221,7 +222,7 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 			}
 			lifted = true
 		}
-		if err := retry.Sleep(ctx, backoffMin); err != nil {
+		if err := retry.Sleep(ctx, jsclient.BackoffMin); err != nil {
 			return false, err
 		}
 	}
@@ -243,7 +244,7 @@ func (c *Conn) BlockedKeys() *BlockedKeys { return &BlockedKeys{conn: c} }
 func (b *BlockedKeys) Refresh(ctx context.Context) error {
 	c := b.conn
 	return c.retry(ctx, c.cfg.Patience, "read the erasure list", func() error {
-		last, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: bucketSubject(subject.BucketInstallation, "erasures.*.*.*")})
+		last, err := c.client.Get(ctx, erasuresStream(), jsclient.Query{Last: bucketSubject(subject.BucketInstallation, "erasures.*.*.*")})
 		if err != nil || last == nil || last.Seq == b.revision {
 			return err
 		}

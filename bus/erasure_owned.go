@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -94,7 +95,7 @@ func (b *Bus) EraseUnlisted(ctx context.Context) ([]membership.UserKey, error) {
 	var saved errgroup.Group
 	for p := range b.inst.Partitions {
 		saved.Go(func() error {
-			log, err := b.streamState(ctx, subject.LogStream(p))
+			log, err := b.client.StreamState(ctx, subject.LogStream(p))
 			if err == nil {
 				_, err = b.awaitCheckpoint(ctx, p, log.Last, true)
 			}
@@ -110,7 +111,7 @@ func (b *Bus) EraseUnlisted(ctx context.Context) ([]membership.UserKey, error) {
 // eraseOrphans searches all snapshots and transitions for the entities of erased owners. It notifies them, and returns
 // their keys.
 func (b *Bus) eraseOrphans(ctx context.Context) (keys []membership.UserKey, err error) {
-	ctx = inBackground(ctx)
+	ctx = jsclient.InBackground(ctx)
 	manifest, err := b.sets.defs.Manifest(ctx)
 	scopes := manifest.Scopes()
 	if err != nil || len(scopes) == 0 {
@@ -135,7 +136,7 @@ func (b *Bus) eraseOrphans(ctx context.Context) (keys []membership.UserKey, err 
 		return nil, err
 	}
 	// With several filters, the server would walk all subjects of a file for each message.
-	_, err = b.findAll(ctx, subject.StreamTransitions, nil, func(m *nats.Msg, _ metadata) bool {
+	_, err = b.client.FindAll(ctx, subject.StreamTransitions, nil, func(m *nats.Msg, _ jsclient.Metadata) bool {
 		o.noteTransition(m)
 		return false
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -46,7 +47,7 @@ type removable struct {
 }
 
 // storeRemovals is idempotent while the consumers have not deleted the removals.
-func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, transitions []*storedMessage, consumers []*jetstream.ConsumerInfo) error {
+func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, transitions []*jsclient.Message, consumers []*jetstream.ConsumerInfo) error {
 	if len(consumers) == 0 {
 		return nil
 	}
@@ -73,7 +74,7 @@ func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, transitions 
 				t.Cause = membership.CauseErased
 				t.Position, t.At = at.String(), membership.FormatTime(at.At)
 				data, _ := json.Marshal(t) // cannot fail: it was decoded
-				if err := b.storeWithRetry(ctx, expecting(subject.Removal(c.Name, t.seq), data, 0)); err != nil {
+				if err := b.storeWithRetry(ctx, jsclient.Expecting(subject.Removal(c.Name, t.seq), data, 0)); err != nil {
 					return err
 				}
 			}

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 )
 
 // A restore keeps erasure lists in its marker stream while the installation is deleted. So a
@@ -35,7 +37,7 @@ func (r *Restoration) KeepOwnErasures(ctx context.Context, partitions int) error
 		list, err = r.conn.exportErasures(ctx, cmp.Or(inst.Partitions, partitions))
 		return err
 	})
-	if isCode(err, codeNoStream) {
+	if jsclient.IsCode(err, jsclient.CodeNoStream) {
 		return nil
 	}
 	if err != nil {

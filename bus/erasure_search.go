@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/logfilter"
 	"github.com/usher-audiences/usher/rules"
@@ -63,7 +64,7 @@ func (b *Bus) storeFilter(ctx context.Context, p int, r *logfilter.Range) error 
 
 // purgeFilters deletes p's filters of the hours that ended before an instant, in Unix nanoseconds.
 func (b *Bus) purgeFilters(ctx context.Context, p int, before int64) error {
-	subjects, err := b.subjectsOf(ctx, filtersStream(), filterPrefix(p)+">")
+	subjects, err := b.client.Subjects(ctx, filtersStream(), filterPrefix(p)+">")
 	if err != nil {
 		return fmt.Errorf("list the filters: %w", err)
 	}
@@ -75,7 +76,7 @@ func (b *Bus) purgeFilters(ctx context.Context, p int, before int64) error {
 		}
 	}
 	for _, hour := range slices.Compact(hours) { // the subjects are sorted
-		if _, err := b.purge(ctx, filtersStream(), fmt.Sprintf("%s%d.*", filterPrefix(p), hour), 0); err != nil {
+		if _, err := b.client.Purge(ctx, filtersStream(), fmt.Sprintf("%s%d.*", filterPrefix(p), hour), 0); err != nil {
 			return fmt.Errorf("purge the filters: %w", err)
 		}
 	}
@@ -86,7 +87,7 @@ func (b *Bus) purgeFilters(ctx context.Context, p int, before int64) error {
 type logSearch struct {
 	terms []logfilter.Term // each of the messages has one of them
 	kind  subject.Kind     // of all the messages, or empty
-	match func(*nats.Msg, metadata) bool
+	match func(*nats.Msg, jsclient.Metadata) bool
 }
 
 // narrowedSpanMin is the length from which a span is read by a consumer for one kind of message. To create that, the
@@ -100,11 +101,11 @@ func (b *Bus) searchLog(ctx context.Context, p int, s logSearch) (found []uint64
 		return nil, fmt.Errorf("read the filters: %w", err)
 	}
 	for _, span := range spans {
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: span.First}
+		cfg := jsclient.ConsumerConfig{StartSeq: span.First}
 		if s.kind != "" && span.Last-span.First >= narrowedSpanMin {
 			cfg.Filters = []string{subject.Log(p, s.kind)}
 		}
-		seqs, err := b.find(inBackground(ctx), subject.LogStream(p), cfg, span.Last, s.match)
+		seqs, err := b.client.Find(jsclient.InBackground(ctx), subject.LogStream(p), cfg, span.Last, s.match)
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +122,7 @@ func (b *Bus) spansWith(ctx context.Context, p int, terms []logfilter.Term) ([]l
 	}
 	hashes := codec.Hashes(terms)
 	var verdicts []logfilter.Verdict
-	_, err = b.findAll(inBackground(ctx), filtersStream(), []string{filterPrefix(p) + ">"}, func(m *nats.Msg, _ metadata) bool {
+	_, err = b.client.FindAll(jsclient.InBackground(ctx), filtersStream(), []string{filterPrefix(p) + ">"}, func(m *nats.Msg, _ jsclient.Metadata) bool {
 		if v, valid := codec.Test(m.Data, hashes); valid {
 			verdicts = append(verdicts, v)
 		}
@@ -130,12 +131,12 @@ func (b *Bus) spansWith(ctx context.Context, p int, terms []logfilter.Term) ([]l
 	if err != nil {
 		return nil, err
 	}
-	log, err := b.streamState(ctx, subject.LogStream(p))
+	log, err := b.client.StreamState(ctx, subject.LogStream(p))
 	if err != nil {
 		return nil, err
 	}
 	return logfilter.Search(logfilter.Span{First: log.First, Last: log.Last}, verdicts, func(seq uint64) (int64, error) {
-		m, err := b.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: seq})
+		m, err := b.client.Get(ctx, subject.LogStream(p), jsclient.Query{Seq: seq})
 		if err != nil || m == nil {
 			return 0, err
 		}

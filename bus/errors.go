@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 )
 
 var (
@@ -59,7 +61,7 @@ var (
 
 // notInstalled wraps the error of a missing bucket in [ErrNotInstalled].
 func notInstalled(err error) error {
-	if errors.Is(err, jetstream.ErrBucketNotFound) || isCode(err, codeNoStream) {
+	if errors.Is(err, jetstream.ErrBucketNotFound) || jsclient.IsCode(err, jsclient.CodeNoStream) {
 		return fmt.Errorf("%w, or an older version created it: %w", ErrNotInstalled, err)
 	}
 	return err

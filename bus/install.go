@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -131,7 +132,7 @@ func (p *InstallPlan) Apply(ctx context.Context) (inst Installation, err error) 
 	if !reflect.DeepEqual(p.Before, p.After) {
 		err = p.changeStreams(ctx)
 	}
-	if code, _, refused := errorCodes(err); refused && (!Passes(err) || code == codeNoPeers) {
+	if code, refused := jsclient.ErrorCode(err); refused && (!Passes(err) || code == jsclient.CodeNoPeers) {
 		err = errors.Join(err, p.undo(ctx))
 	}
 	if err != nil {
@@ -297,7 +298,7 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 func (c *Conn) readInstallation(ctx context.Context) (Installation, uint64, error) {
 	m, err := c.getLast(ctx, subject.BucketInstallation, installationKey)
 	noRecord := err == nil && m == nil
-	if isCode(err, codeNoStream) || noRecord {
+	if jsclient.IsCode(err, jsclient.CodeNoStream) || noRecord {
 		return Installation{}, 0, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}
 	if err != nil {

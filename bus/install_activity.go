@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/wire/activity"
@@ -84,14 +85,14 @@ func (c *Conn) evaluatedUntil(ctx context.Context, partitions int, lease time.Du
 
 // nodesListen reports whether a node may be subscribed to requests. A frozen one is, although it does not respond.
 func (c *Conn) nodesListen(ctx context.Context) bool {
-	_, err := c.requestWait(ctx, &c.limiters.api, &nats.Msg{Subject: subject.RequestStatus})
+	_, err := c.client.API.Request(ctx, &nats.Msg{Subject: subject.RequestStatus})
 	return !errors.Is(err, nats.ErrNoResponders)
 }
 
 // lastSequence returns 0 for a missing stream.
 func (c *Conn) lastSequence(ctx context.Context, stream string) (uint64, error) {
 	state, err := c.StreamState(ctx, stream)
-	if isCode(err, codeNoStream) {
+	if jsclient.IsCode(err, jsclient.CodeNoStream) {
 		return 0, nil
 	}
 	return state.Last, err

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -37,17 +38,11 @@ type StreamState struct {
 
 // StreamState reads a stream's state from its leader.
 func (c *Conn) StreamState(ctx context.Context, stream string) (StreamState, error) {
-	var r struct {
-		Config json.RawMessage `json:"config"`
-		State  struct {
-			streamState
-			Bytes uint64 `json:"bytes"`
-		} `json:"state"`
-	}
-	err := c.retry(ctx, c.cfg.Patience, "get the state of "+stream, func() error {
-		return c.call(ctx, &c.limiters.api, apiStreamInfo+stream, nil, &r)
+	info, err := retried(ctx, c, "get the state of "+stream, func() (jsclient.StreamInfo, error) {
+		return c.client.StreamInfo(ctx, stream)
 	})
-	return StreamState{Config: r.Config, Messages: r.State.Messages, Bytes: r.State.Bytes, First: r.State.First, Last: r.State.Last}, err
+	state := info.State
+	return StreamState{Config: info.Config, Messages: state.Messages, Bytes: state.Bytes, First: state.First, Last: state.Last}, err
 }
 
 // copyRounds is how often Copy catches up with the stream's end before it fetches the missing subjects one by
@@ -103,8 +98,8 @@ func (c *Conn) unseenMessages(ctx context.Context, stream string, read uint64, s
 		if seen(subj) {
 			continue
 		}
-		m, err := retried(ctx, c, "read the last message of a subject", func() (*storedMessage, error) {
-			return c.getMessageWait(ctx, stream, getQuery{Last: subj})
+		m, err := retried(ctx, c, "read the last message of a subject", func() (*jsclient.Message, error) {
+			return c.client.Get(ctx, stream, jsclient.Query{Last: subj})
 		})
 		if err != nil {
 			return nil, fmt.Errorf("message of %s: %w", stream, err)
@@ -119,7 +114,9 @@ func (c *Conn) unseenMessages(ctx context.Context, stream string, read uint64, s
 
 // listSubjects is [Conn.subjectsOf] with retries. It returns each subject once, although pages overlap during writes.
 func (c *Conn) listSubjects(ctx context.Context, stream, filter string) ([]string, error) {
-	subjects, err := retried(ctx, c, "list the subjects of "+stream, func() ([]string, error) { return c.subjectsOf(ctx, stream, filter) })
+	subjects, err := retried(ctx, c, "list the subjects of "+stream, func() ([]string, error) {
+		return c.client.Subjects(ctx, stream, filter)
+	})
 	slices.Sort(subjects)
 	return slices.Compact(subjects), err
 }
@@ -132,9 +129,9 @@ func (c *Conn) CopyTo(ctx context.Context, stream string, end uint64, each func(
 
 // CopyAfter is [Conn.CopyTo] for the messages after the sequence last.
 func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
-	s := scan{stream: stream, after: last, end: end, resume: c.resumeWithin(ctx, c.cfg.Patience, "copy "+stream)}
-	return c.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
-		return each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.seq, Time: meta.time})
+	s := jsclient.Scan{Stream: stream, After: last, End: end, Resume: jsclient.ResumeWithin(ctx, c.log, c.cfg.Patience, "copy "+stream)}
+	return c.client.Scan(ctx, &s, func(m *nats.Msg, meta jsclient.Metadata) error {
+		return each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.Seq, Time: meta.Time})
 	})
 }
 
@@ -215,10 +212,10 @@ func (c *Conn) EachTransitionOf(ctx context.Context, audience membership.Audienc
 }
 
 func (c *Conn) eachTransition(ctx context.Context, filters []string, after, last uint64, visit func(Stored) bool) error {
-	from := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1, Filters: filters, Long: filters != nil}
-	return c.sweepTo(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta metadata) error {
-		if !visit(Stored{Subject: m.Subject, Data: m.Data, Seq: meta.seq, Time: meta.time}) {
-			return errEnough
+	from := jsclient.ConsumerConfig{StartSeq: after + 1, Filters: filters, Long: filters != nil}
+	return c.client.ReadTo(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta jsclient.Metadata) error {
+		if !visit(Stored{Subject: m.Subject, Data: m.Data, Seq: meta.Seq, Time: meta.Time}) {
+			return jsclient.ErrEnough
 		}
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -45,7 +46,7 @@ func (c *Conn) ensureStream(ctx context.Context, want jetstream.StreamConfig) er
 // createOrUpdateStream is one attempt of ensureStream.
 func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamConfig) error {
 	s, err := c.js.Stream(ctx, want.Name)
-	if isMissing(err) {
+	if jsclient.IsMissing(err) {
 		_, err = c.js.CreateStream(ctx, want)
 		if err == nil {
 			return nil
@@ -54,7 +55,7 @@ func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamCo
 			return fmt.Errorf("create stream %s: %w", want.Name, err)
 		}
 		s, err = c.js.Stream(ctx, want.Name) // another node was faster
-		err = justCreated(err)
+		err = jsclient.JustCreated(err)
 	}
 	if err != nil {
 		return fmt.Errorf("look up stream %s: %w", want.Name, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -66,7 +67,7 @@ func (c *Conn) CheckWhole(ctx context.Context, inst Installation) error {
 		if slices.Contains(existing, want.Name) {
 			continue
 		}
-		if _, err := c.js.Stream(ctx, want.Name); isMissing(err) {
+		if _, err := c.js.Stream(ctx, want.Name); jsclient.IsMissing(err) {
 			return fmt.Errorf("the stream %s: %w", want.Name, ErrIncomplete)
 		}
 	}
@@ -89,7 +90,7 @@ func (e Extent) Purged(before *Extent) bool {
 
 // Transitions returns the extent of the stream of transitions.
 func (c *Conn) Transitions(ctx context.Context) (*Extent, error) {
-	s, err := c.streamState(ctx, subject.StreamTransitions)
+	s, err := c.client.StreamState(ctx, subject.StreamTransitions)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +133,7 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation, own map[stri
 // list a stream that is being deleted, and drop a request for it, so the request is retried.
 func (c *Conn) streamInfo(ctx context.Context, name string) (*jetstream.StreamInfo, error) {
 	s, err := retried(ctx, c, "look up stream "+name, func() (jetstream.Stream, error) { return c.js.Stream(ctx, name) })
-	if isMissing(err) {
+	if jsclient.IsMissing(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -161,7 +162,7 @@ func (c *Conn) inferPartitions(ctx context.Context, existing []string) (int, err
 	var owned []string
 	if bucket := bucketStream(subject.BucketPartitions); slices.Contains(existing, bucket) {
 		var err error
-		if owned, err = c.listSubjects(ctx, bucket, ">"); err != nil && !isCode(err, codeNoStream) {
+		if owned, err = c.listSubjects(ctx, bucket, ">"); err != nil && !jsclient.IsCode(err, jsclient.CodeNoStream) {
 			return 0, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -78,7 +79,7 @@ func (p *InstallPlan) read(ctx context.Context) error {
 	c := p.conn
 	var have Installation
 	var revision uint64
-	var complete *storedMessage
+	var complete *jsclient.Message
 	err := c.retry(ctx, c.cfg.Patience, "read the installation", func() (err error) {
 		if have, revision, err = c.readInstallation(ctx); err == nil {
 			complete, err = c.getLast(ctx, subject.BucketInstallation, completeKey)
@@ -201,8 +202,9 @@ func (p *InstallPlan) checkLimits(ctx context.Context) error {
 // it validates a consumer of an existing stream, so this updates a consumer that does not exist.
 func (c *Conn) checkPulls(ctx context.Context) error {
 	const codeBatchTooLarge = 10125
-	_, err := c.js.UpdateConsumer(ctx, bucketStream(subject.BucketInstallation), jetstream.ConsumerConfig{Name: probeStream, MaxRequestBatch: pullMax})
-	if code, _, _ := errorCodes(err); code == codeBatchTooLarge {
+	probe := jetstream.ConsumerConfig{Name: probeStream, MaxRequestBatch: jsclient.PullMax}
+	_, err := c.js.UpdateConsumer(ctx, bucketStream(subject.BucketInstallation), probe)
+	if code, _ := jsclient.ErrorCode(err); code == codeBatchTooLarge {
 		return fmt.Errorf("%w; remove max_request_batch from the servers' JetStream limits, or raise it to 2000", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
@@ -63,7 +64,7 @@ func (r *Restoration) marker(ctx context.Context) (*jetstream.StreamConfig, erro
 		marker, err = r.conn.js.Stream(ctx, restoreMarker)
 		return err
 	})
-	if isMissing(err) {
+	if jsclient.IsMissing(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -113,7 +114,7 @@ func (r *Restoration) Clear(ctx context.Context) error {
 // DeleteStream deletes a stream if it exists.
 func (r *Restoration) DeleteStream(ctx context.Context, name string) error {
 	err := r.retry(ctx, "delete stream "+name, func() error { return r.conn.js.DeleteStream(ctx, name) })
-	if isMissing(err) {
+	if jsclient.IsMissing(err) {
 		return nil
 	}
 	return err
@@ -172,7 +173,7 @@ func (r *Restoration) moveLogs(ctx context.Context, direction func(live, paused 
 			_, err = r.conn.js.UpdateStream(ctx, config)
 			return err
 		})
-		if err != nil && !isMissing(err) {
+		if err != nil && !jsclient.IsMissing(err) {
 			return err
 		}
 	}

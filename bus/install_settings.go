@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -70,8 +71,8 @@ func (c *Conn) SwapRetention(ctx context.Context, r Retention, revision uint64) 
 // been purged.
 func (p *InstallPlan) LoggedRetentions(ctx context.Context) (all []time.Duration, err error) {
 	for n := range p.Before.Partitions {
-		m, err := p.conn.getMessageWait(ctx, subject.LogStream(n), getQuery{Last: subject.Log(n, subject.KindRules)})
-		if err != nil && !isCode(err, codeNoStream) {
+		m, err := p.conn.client.Get(ctx, subject.LogStream(n), jsclient.Query{Last: subject.Log(n, subject.KindRules)})
+		if err != nil && !jsclient.IsCode(err, jsclient.CodeNoStream) {
 			return nil, fmt.Errorf("read the retention of log %d: %w", n, err)
 		}
 		if m != nil {

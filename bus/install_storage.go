@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -111,9 +112,41 @@ func fitsLimit(info *jetstream.StreamInfo, limit int64) bool {
 // ensureStreamWithin is ensureStream for a stream that has a size limit only if the account requires one.
 func (c *Conn) ensureStreamWithin(ctx context.Context, want jetstream.StreamConfig, limit int64) error {
 	err := c.ensureStream(ctx, want)
-	if code, _, _ := errorCodes(err); code == codeMaxBytesRequired {
+	if code, _ := jsclient.ErrorCode(err); code == codeMaxBytesRequired {
 		want.MaxBytes = limit
 		return c.ensureStream(ctx, want)
 	}
 	return err
+}
+
+// JetStream's error codes for an account's limits on the size of streams.
+const (
+	codeMaxBytesRequired = 10113 // every stream must have a size limit
+	codeStreamTooLarge   = 10122 // the stream's limit exceeds the account's limit per stream
+)
+
+// placementError adds a remedy to a failure to place a stream. share says that its size follows from
+// [Installation.StorageBytesMax].
+func (c *Conn) placementError(err error, stream *jetstream.StreamConfig, share bool) error {
+	switch code, _ := jsclient.ErrorCode(err); {
+	case code == codeMaxBytesRequired, code == codeStreamTooLarge && !share:
+		return fmt.Errorf("%w; pass usher serve the storage that Usher may reserve, such as --max-storage 10GB (docs/reference/cluster.md#managed-nats)", err)
+	case share && (code == codeStreamTooLarge || code == jsclient.CodeNoStorage || jsclient.AllPeersFull(err)):
+		return fmt.Errorf("%w; the stream needs %s for each replica: lower --max-storage, or raise the storage limits of the account and the servers",
+			err, formatBytes(stream.MaxBytes))
+	case code == jsclient.CodeNoReplicas:
+		return fmt.Errorf("%w; the server is not in a cluster: use --replicas 1", err)
+	case code == jsclient.CodeNoStorage && c.cfg.InProcess != nil: // an embedded server's limit follows the free disk space
+		return fmt.Errorf("%w: not enough free disk space for the data directory; NATS uses up to three quarters of it, and stream %s alone reserves %s: free some space or use another disk",
+			err, subject.StreamRejected, formatBytes(int64(rejectedBytesMax)))
+	case code == jsclient.CodeNoStorage, code == jsclient.CodeNoMemory, jsclient.AllPeersFull(err):
+		return fmt.Errorf("%w; raise max_file_store of the servers or the account's limit: stream %s alone reserves %s",
+			err, subject.StreamRejected, formatBytes(int64(rejectedBytesMax)))
+	case code == jsclient.CodeStreamsMax:
+		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about 20", err)
+	case code == jsclient.CodeNoPeers:
+		return fmt.Errorf("%w; %d replicas need as many JetStream servers: start them, or use fewer replicas", err, stream.Replicas)
+	default:
+		return err
+	}
 }

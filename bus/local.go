@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/internal/base/filelock"
 	"github.com/usher-audiences/usher/internal/base/retry"
@@ -205,7 +206,7 @@ func (c *localCopy) keepErased() {
 
 // discardErased removes newly erased users from all files.
 func (c *localCopy) discardErased(ctx context.Context) error {
-	state, err := c.bus.streamState(ctx, erasuresStream())
+	state, err := c.bus.client.StreamState(ctx, erasuresStream())
 	if err != nil || state.Last == c.checked {
 		return err
 	}
@@ -228,7 +229,7 @@ func (c *localCopy) discardErased(ctx context.Context) error {
 func (pc *localPartition) checkErasures(ctx context.Context) error {
 	pc.listing.Lock()
 	defer pc.listing.Unlock()
-	last, err := pc.shard.bus.getMessageWait(ctx, erasuresStream(), getQuery{Last: erasuresSubject(pc.p, ">")})
+	last, err := pc.shard.bus.client.Get(ctx, erasuresStream(), jsclient.Query{Last: erasuresSubject(pc.p, ">")})
 	if err != nil {
 		return err
 	}
@@ -384,7 +385,7 @@ const followRest = 2
 // keepFollowing lets the shards catch up, one at a time, until the bus stops. A takeover then has little left
 // to read.
 func (c *localCopy) keepFollowing() {
-	for ctx := inBackground(c.bus.ctx); retry.Sleep(ctx, copyCheckEvery) == nil; {
+	for ctx := jsclient.InBackground(c.bus.ctx); retry.Sleep(ctx, copyCheckEvery) == nil; {
 		c.noteWanted()
 		for _, s := range c.shards {
 			begun := time.Now()

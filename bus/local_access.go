@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -178,7 +179,7 @@ func (b *Bus) eachCopied(p int, file *recordfile.File, visit func(key membership
 			visit(membership.UserKey(r.Key), r.Data)
 			return b.ctx.Err()
 		}
-		m, err := b.getLimitedWait(b.ctx, &b.limiters.records, layout.Stream(p), getQuery{Seq: r.Seq})
+		m, err := b.client.Records.Get(b.ctx, layout.Stream(p), jsclient.Query{Seq: r.Seq})
 		if m != nil {
 			key, _ := layout.Key(m.Subject) // it had one when it was withheld
 			visit(membership.UserKey(key), m.Data)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
@@ -56,7 +57,7 @@ func (b *Bus) awaitCopies(ctx context.Context, p int, seq uint64, stored time.Ti
 		if own := b.ownCopy.Load(); own != nil && attempts == 1 {
 			own.bus.start(func() { _ = own.partitions[p].shard.catchUp(own.bus.ctx, nil) }) // a failure only prolongs the wait
 		}
-		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {
+		if err := retry.Sleep(ctx, jsclient.Backoff(attempts)); err != nil {
 			return err
 		}
 	}

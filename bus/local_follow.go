@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
@@ -85,8 +86,8 @@ func (r *Restoration) DiscardLocalCopies(ctx context.Context) error {
 		inst, _, err := r.conn.readInstallation(ctx)
 		layout := inst.Snapshots()
 		for shard := 0; shard < len(layout.Streams()) && err == nil; shard++ {
-			var m *storedMessage
-			m, err = r.conn.getMessageWait(ctx, layout.Stream(shard), getQuery{Last: copyMarker(layout, shard)})
+			var m *jsclient.Message
+			m, err = r.conn.client.Get(ctx, layout.Stream(shard), jsclient.Query{Last: copyMarker(layout, shard)})
 			if m != nil && len(m.Data) > 0 {
 				err = r.conn.storeWithRetry(ctx, &nats.Msg{Subject: copyMarker(layout, shard)})
 			}
@@ -157,7 +158,7 @@ func (s *localShard) due(ctx context.Context) bool {
 		return wanted && unusable
 	}
 	s.comparedAt = time.Now()
-	state, err := s.bus.streamState(ctx, s.stream)
+	state, err := s.bus.client.StreamState(ctx, s.stream)
 	if err != nil {
 		return false
 	}
@@ -196,7 +197,7 @@ func (s *localShard) catchUp(ctx context.Context, pc *localPartition) error {
 // runRound stores the marker, reads up to it, and commits. The first marker has a token of its own, so that
 // the second detects a loss in between.
 func (s *localShard) runRound(ctx context.Context) error {
-	state, err := s.bus.streamState(ctx, s.stream)
+	state, err := s.bus.client.StreamState(ctx, s.stream)
 	if err != nil {
 		return err
 	}
@@ -292,11 +293,11 @@ func (b *Bus) changeMarker(ctx context.Context, stream, marker string, change fu
 			return 0, err
 		}
 		data = []byte(strings.Join(slices.Compact(tokens[max(0, len(tokens)-tokensMax):]), " "))
-		r, err := b.compareAndSet(ctx, expecting(marker, data, seq))
-		if err != nil && !isCode(err, codeConflict) {
+		r, err := b.client.Appends.Store(ctx, jsclient.Expecting(marker, data, seq))
+		if err != nil && !jsclient.IsCode(err, jsclient.CodeConflict) {
 			return 0, err
 		}
-		if err == nil && !r.refused() {
+		if err == nil && !r.Refused() {
 			return r.Seq, nil
 		}
 	}
@@ -419,7 +420,7 @@ func (s *localShard) readAll(ctx context.Context, all []follower, after, last ui
 		if complete, err = s.readRange(ctx, all, s.skipOwn(after, last), last); complete || err != nil {
 			return complete, err
 		}
-		state, err := s.bus.streamState(ctx, s.stream)
+		state, err := s.bus.client.StreamState(ctx, s.stream)
 		if err != nil {
 			return false, err
 		}
@@ -442,18 +443,18 @@ func (s *localShard) readRange(ctx context.Context, all []follower, after, last 
 	for _, f := range all {
 		targets[layout.Prefix(f.p)] = f
 	}
-	err := s.bus.scan(ctx, s.rangeScan(after, last), func(m *nats.Msg, meta metadata) error {
+	err := s.bus.client.Scan(ctx, s.rangeScan(after, last), func(m *nats.Msg, meta jsclient.Metadata) error {
 		missing--
 		if f, ok := targets[m.Subject[:strings.LastIndexByte(m.Subject, '.')+1]]; ok {
-			if have := f.store(m, meta.seq); have > meta.seq {
+			if have := f.store(m, meta.Seq); have > meta.Seq {
 				ahead = append(ahead, messageRef{strings.Clone(m.Subject), have})
 			}
 		}
 		return nil
 	})
 	for i := 0; err == nil && i < len(ahead); i++ { // a save has overtaken the consumer, unless the stream has lost it
-		var m *storedMessage
-		if m, err = s.bus.getMessageWait(ctx, s.stream, getQuery{Last: ahead[i].subject}); m != nil && m.Seq < ahead[i].seq {
+		var m *jsclient.Message
+		if m, err = s.bus.client.Get(ctx, s.stream, jsclient.Query{Last: ahead[i].subject}); m != nil && m.Seq < ahead[i].seq {
 			err = errDiverged
 		}
 	}
@@ -461,17 +462,17 @@ func (s *localShard) readRange(ctx context.Context, all []follower, after, last 
 }
 
 // rangeScan returns a scan that soon replaces a silent consumer: its server may be unreachable, and a new owner's
-// deadlines wait for the scan. The server may also be slow, so each replacement gets twice the time, up to longLimit.
-func (s *localShard) rangeScan(after, last uint64) *scan {
+// deadlines wait for the scan. The server may also be slow, so each replacement gets twice the time, up to
+// [jsclient.LongTimeout].
+func (s *localShard) rangeScan(after, last uint64) *jsclient.Scan {
 	wait := s.bus.cfg.RequestTimeout
-	sc := &scan{stream: s.stream, cfg: consumerConfig{limiter: resendingLimiter(wait)}, after: after, end: last}
-	sc.resume = func(err error, _ int) error {
-		silent := errors.Is(err, errTimeout) || errors.Is(err, errSilence)
-		if !silent || wait >= longLimit {
+	sc := &jsclient.Scan{Stream: s.stream, Consumer: jsclient.ConsumerConfig{Via: s.bus.client.Resending(wait)}, After: after, End: last}
+	sc.Resume = func(err error, _ int) error {
+		if !jsclient.IsTimeout(err) || wait >= jsclient.LongTimeout {
 			return err
 		}
-		wait = min(2*wait, longLimit)
-		sc.cfg.limiter = resendingLimiter(wait)
+		wait = min(2*wait, jsclient.LongTimeout)
+		sc.Consumer.Via = s.bus.client.Resending(wait)
 		return nil
 	}
 	return sc

@@ -25,7 +25,7 @@ const (
 // AppendTick appends a tick to p's log.
 func (b *Bus) AppendTick(p int, t partition.AppendTick, done func(partition.TickAppended)) {
 	m := &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(t)}
-	b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
+	b.store(b.client.Appends, m, func(outcome partition.Outcome, _ uint64) {
 		done(partition.TickAppended{Place: t.Place, Outcome: outcome})
 	})
 }
@@ -56,7 +56,7 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 		r.Defined, r.Fixed = manifest.storedAt, manifest.fixesReach()
 		r.Sessions = manifest.sessions.In(p, b.inst.Partitions)
 		m := &nats.Msg{Subject: subject.Log(p, subject.KindRules), Data: partition.EncodeAppendRules(r, manifest.Digest)}
-		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
+		b.store(b.client.Appends, m, func(outcome partition.Outcome, _ uint64) {
 			done(partition.RulesAppended{Revision: r.Revision, Outcome: outcome})
 		})
 	})
@@ -87,7 +87,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 func (b *Bus) storeRejected(p int, r partition.Reject, done func(partition.RejectStored)) {
 	b.retryAsync("store a rejected message", func(end func(error)) {
 		m := rejectedMessage(p, &r, int(b.nc.MaxPayload()))
-		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
+		b.store(b.client.Appends, m, func(outcome partition.Outcome, _ uint64) {
 			if outcome != partition.Stored {
 				end(fmt.Errorf("%s: not acknowledged", m.Subject))
 				return

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 )
@@ -38,31 +39,31 @@ func (b *Bus) readRange(ctx context.Context, p int, r partition.ReadRange) (part
 		return in, err
 	}
 	stream := subject.LogStream(p)
-	state, err := b.streamState(ctx, stream)
+	state, err := b.client.StreamState(ctx, stream)
 	if err != nil {
 		return in, err
 	}
 	in.First = state.First
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: r.After + 1}
+	cfg := jsclient.ConsumerConfig{StartSeq: r.After + 1}
 	if r.After == 0 {
 		since := time.UnixMilli(r.Since).Add(-clockStepMax).UTC()
-		cfg = consumerConfig{Deliver: deliverAfter, Start: &since}
+		cfg = jsclient.ConsumerConfig{Start: &since}
 	}
 	size, full := 0, false
 	most := cmp.Or(r.Max, rangeMax)
-	cfg.Want = min(most, pullMax) // live messages queue behind one pull on the connection
-	err = b.sweep(ctx, stream, cfg, min(state.Last, r.Below), func(m *nats.Msg, meta metadata) error {
-		if meta.seq <= r.After {
+	cfg.Want = min(most, jsclient.PullMax) // live messages queue behind one pull on the connection
+	err = b.client.Read(ctx, stream, cfg, min(state.Last, r.Below), func(m *nats.Msg, meta jsclient.Metadata) error {
+		if meta.Seq <= r.After {
 			return nil
 		}
-		if meta.seq >= r.Below {
-			return errEnough
+		if meta.Seq >= r.Below {
+			return jsclient.ErrEnough
 		}
 		in.Messages = append(in.Messages, logMessage(m, meta, legacy))
 		size += len(m.Data)
 		if len(in.Messages) == most || size >= rangeBytesMax {
 			full = true
-			return errEnough
+			return jsclient.ErrEnough
 		}
 		return nil
 	})
@@ -72,10 +73,10 @@ func (b *Bus) readRange(ctx context.Context, p int, r partition.ReadRange) (part
 }
 
 // logMessage converts a delivered message of a log, which has the earlier rules up to legacy.
-func logMessage(m *nats.Msg, meta metadata, legacy logform.End) partition.Message {
-	msg := partition.Message{Seq: meta.seq, Time: meta.time, Payload: m.Data}
+func logMessage(m *nats.Msg, meta jsclient.Metadata, legacy logform.End) partition.Message {
+	msg := partition.Message{Seq: meta.Seq, Time: meta.Time, Payload: m.Data}
 	msg.Kind = partition.MessageKind(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
-	msg.Encoding, msg.PublishID = legacy.Read(meta.seq, meta.time, m.Header, m.Data)
-	msg.WholeOnly = legacy.WholeOnly(meta.seq, meta.time)
+	msg.Encoding, msg.PublishID = legacy.Read(meta.Seq, meta.Time, m.Header, m.Data)
+	msg.WholeOnly = legacy.WholeOnly(meta.Seq, meta.Time)
 	return msg
 }

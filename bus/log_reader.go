@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 )
@@ -26,7 +27,7 @@ type reader struct {
 	ctx    context.Context //nolint:containedctx // ends with the reading
 	cancel context.CancelFunc
 	paused atomic.Bool
-	pull   atomic.Pointer[pull]
+	pull   atomic.Pointer[jsclient.Pull]
 	end    atomic.Uint64
 
 	// One goroutine at a time uses these fields: the one that opens a consumer, or the subscription's while a
@@ -53,7 +54,7 @@ func (r *reader) Pause() { r.paused.Store(true) }
 func (r *reader) Resume() {
 	r.paused.Store(false)
 	if p := r.pull.Load(); p != nil {
-		p.fill()
+		p.Fill()
 	}
 }
 
@@ -70,8 +71,7 @@ func (r *reader) Queued() int {
 	if p == nil {
 		return 0
 	}
-	n, _, _ := p.sub.Pending() // negative if the subscription has ended
-	return max(n, 0)
+	return p.Queued()
 }
 
 func (r *reader) run() {
@@ -91,7 +91,7 @@ func (r *reader) run() {
 			}
 			before := r.cursor
 			err = r.follow(p)
-			p.stop()
+			p.Stop()
 			if r.cursor != before {
 				attempts = 1
 			}
@@ -103,17 +103,17 @@ func (r *reader) run() {
 }
 
 // follow delivers the pull's messages until it fails or the reader stops.
-func (r *reader) follow(p *pull) error {
+func (r *reader) follow(p *jsclient.Pull) error {
 	r.pull.Store(p)
 	defer r.pull.Store(nil)
-	p.fill()
-	return p.wait(r.ctx)
+	p.Fill()
+	return p.Wait(r.ctx)
 }
 
 // open verifies the message at the cursor, and creates a consumer for the messages after it.
-func (r *reader) open() (*pull, partition.LogOpened, error) {
+func (r *reader) open() (*jsclient.Pull, partition.LogOpened, error) {
 	opened := partition.LogOpened{Reading: r.reading}
-	state, err := r.bus.streamState(r.ctx, r.stream)
+	state, err := r.bus.client.StreamState(r.ctx, r.stream)
 	if err != nil {
 		return nil, opened, err
 	}
@@ -124,7 +124,7 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	if err != nil {
 		return nil, opened, err
 	}
-	p, err := r.bus.newPull(r.ctx, r.stream, r.startAt(found), &r.paused, r.message)
+	p, err := r.bus.client.NewPull(r.ctx, r.stream, r.startAt(found), &r.paused, r.message)
 	if err != nil {
 		return nil, opened, err
 	}
@@ -132,7 +132,7 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	r.intact = opened.Intact
 	opened.First = state.First
 	if opened.Last, err = r.lastStored(p, state); err != nil {
-		p.stop()
+		p.Stop()
 		return nil, opened, err
 	}
 	return p, opened, nil
@@ -140,20 +140,20 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 
 // lastStored returns the sequence of the last message that still exists. A partition would wait forever for a
 // deleted one.
-func (r *reader) lastStored(p *pull, state streamState) (uint64, error) {
+func (r *reader) lastStored(p *jsclient.Pull, state jsclient.StreamState) (uint64, error) {
 	if state.Messages == 0 {
 		return 0, nil
 	}
 	last := state.Last
-	if r.intact && p.pending == 0 {
+	if r.intact && p.Pending == 0 {
 		// Either no message follows the cursor, or the consumer's replica lags.
-		more, err := r.bus.anyBetween(r.ctx, &consumerConfig{}, r.stream, r.cursor.Seq, last)
+		more, err := r.bus.client.AnyBetween(r.ctx, r.stream, jsclient.ConsumerConfig{}, r.cursor.Seq, last)
 		if err != nil || !more {
 			return min(last, r.cursor.Seq), err
 		}
 	}
 	for ; state.Deleted > 0 && last > state.First; last-- {
-		m, err := r.bus.getMessageWait(r.ctx, r.stream, getQuery{Seq: last})
+		m, err := r.bus.client.Get(r.ctx, r.stream, jsclient.Query{Seq: last})
 		if err != nil {
 			return 0, err
 		}
@@ -177,7 +177,7 @@ func (r *reader) checkCursor() (cursorCheck, error) {
 	if r.cursor.Seq == 0 {
 		return cursorIntact, nil
 	}
-	m, err := r.bus.getMessageWait(r.ctx, r.stream, getQuery{Seq: r.cursor.Seq})
+	m, err := r.bus.client.Get(r.ctx, r.stream, jsclient.Query{Seq: r.cursor.Seq})
 	switch {
 	case err != nil:
 		return cursorMissing, err
@@ -190,28 +190,28 @@ func (r *reader) checkCursor() (cursorCheck, error) {
 	}
 }
 
-func (r *reader) startAt(found cursorCheck) consumerConfig {
+func (r *reader) startAt(found cursorCheck) jsclient.ConsumerConfig {
 	switch {
 	case r.cursor.Seq == 0:
-		return consumerConfig{Deliver: deliverAll}
+		return jsclient.ConsumerConfig{}
 	case found == cursorIntact:
-		return consumerConfig{Deliver: deliverFrom, StartSeq: r.cursor.Seq + 1}
+		return jsclient.ConsumerConfig{StartSeq: r.cursor.Seq + 1}
 	default:
 		after := time.Unix(0, r.cursor.Time+1).UTC()
-		return consumerConfig{Deliver: deliverAfter, Start: &after}
+		return jsclient.ConsumerConfig{Start: &after}
 	}
 }
 
-func (r *reader) message(m *nats.Msg, meta metadata) {
+func (r *reader) message(m *nats.Msg, meta jsclient.Metadata) {
 	if r.ctx.Err() != nil {
 		return
 	}
 	// A consumer on a replica that lags behind may start too early.
-	if r.intact && meta.seq <= r.cursor.Seq {
+	if r.intact && meta.Seq <= r.cursor.Seq {
 		return
 	}
-	r.cursor, r.intact = partition.Cursor{Seq: meta.seq, Time: meta.time}, true
-	r.end.Store(meta.seq + meta.pending)
+	r.cursor, r.intact = partition.Cursor{Seq: meta.Seq, Time: meta.Time}, true
+	r.end.Store(meta.Seq + meta.Pending)
 	r.next = logMessage(m, meta, r.legacy)
 	r.next.Reading = r.reading
 	if len(m.Header) > 0 {

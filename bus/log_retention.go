@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules"
@@ -106,7 +107,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
 	}
-	ctx, cancel := context.WithCancel(inBackground(ctx))
+	ctx, cancel := context.WithCancel(jsclient.InBackground(ctx))
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
 	var cleaner sync.WaitGroup
@@ -189,7 +190,7 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 	}
 	b.purgeBackfills(ctx, p, c.Revision) // those that a crash or a former owner has left
 	stream := subject.LogStream(p)
-	state, err := b.streamState(ctx, stream)
+	state, err := b.client.StreamState(ctx, stream)
 	if err != nil {
 		return 0, err
 	}
@@ -219,14 +220,14 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 	if below <= state.First {
 		return 0, nil
 	}
-	return b.purge(ctx, stream, "", below)
+	return b.client.Purge(ctx, stream, "", below)
 }
 
 // rulesAfter reads the rule changes in p's log after seq and up to last.
 func (b *Bus) rulesAfter(ctx context.Context, p int, seq, last uint64) ([]partition.Message, error) {
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seq + 1, Filters: []string{subject.Log(p, subject.KindRules)}}
+	cfg := jsclient.ConsumerConfig{StartSeq: seq + 1, Filters: []string{subject.Log(p, subject.KindRules)}}
 	var found []partition.Message
-	err := b.sweep(ctx, subject.LogStream(p), cfg, last, func(m *nats.Msg, meta metadata) error {
+	err := b.client.Read(ctx, subject.LogStream(p), cfg, last, func(m *nats.Msg, meta jsclient.Metadata) error {
 		found = append(found, logMessage(m, meta, logform.End{})) // a rule change has one form
 		return nil
 	})
@@ -237,10 +238,10 @@ func (b *Bus) rulesAfter(ctx context.Context, p int, seq, last uint64) ([]partit
 // that starts there.
 func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (uint64, error) {
 	since = since.UTC()
-	p, err := c.newPull(ctx, stream, consumerConfig{Deliver: deliverAfter, Start: &since}, new(atomic.Bool), nil)
+	p, err := c.client.NewPull(ctx, stream, jsclient.ConsumerConfig{Start: &since}, new(atomic.Bool), nil)
 	if err != nil {
 		return 0, err
 	}
-	p.stop()
-	return p.start, nil
+	p.Stop()
+	return p.Start, nil
 }

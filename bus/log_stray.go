@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
@@ -43,14 +44,17 @@ func (c *Conn) RefuseStrays() error {
 	return nil
 }
 
+// codeNotMatching is JetStream's error code for a message that reaches another stream than the expected one.
+const codeNotMatching = 10060
+
 func (c *Conn) refuseStray(m *nats.Msg) {
 	if m.Reply == "" || ingest.IsDiscovery(m) {
 		return
 	}
-	refusal := &apiError{Code: 400, ErrCode: codeNotMatching, Description: "no stream is expected to store it"}
+	refusal := &jsclient.APIError{Code: 400, ErrCode: codeNotMatching, Description: "no stream is expected to store it"}
 	if m.Header.Get(nats.ExpectedStreamHdr) == "" { // else it is a mapping probe
 		_, detail := explainStray(m.Subject)
-		refusal = &apiError{Code: 400, Description: detail}
+		refusal = &jsclient.APIError{Code: 400, Description: detail}
 	}
 	response, err := json.Marshal(map[string]any{"error": refusal})
 	if err == nil {
@@ -82,7 +86,7 @@ func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()
 		if bits.OnesCount(uint(attempts)) == 1 {
 			c.log.Warn("retrying", "what", "read messages with invalid subjects", "attempts", attempts, "err", err)
 		}
-		if retry.Sleep(ctx, backoff(attempts)) != nil {
+		if retry.Sleep(ctx, jsclient.Backoff(attempts)) != nil {
 			return
 		}
 	}
@@ -123,7 +127,7 @@ func (s *strayRejecter) move(ctx context.Context, m jetstream.Msg) error {
 	if err := s.store(ctx, id, &nats.Msg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()}); err != nil {
 		return err
 	}
-	if err := s.conn.eraseMessage(ctx, subject.StreamStrays, meta.Sequence.Stream); err != nil {
+	if err := s.conn.client.EraseMessage(ctx, subject.StreamStrays, meta.Sequence.Stream); err != nil {
 		return err
 	}
 	return m.Ack()
@@ -152,7 +156,9 @@ func (s *strayRejecter) store(ctx context.Context, id string, m *nats.Msg) error
 	r := partition.Reject{Reason: membership.ReasonBadSubject, Detail: detail, Payload: m.Data}
 	stored := rejectedMessage(p, &r, int(s.conn.nc.MaxPayload()))
 	stored.Header.Set(nats.MsgIdHdr, id)
-	reply, err := retried(ctx, s.conn, "store a message with an invalid subject", func() (pubReply, error) { return s.conn.compareAndSet(ctx, stored) })
+	reply, err := retried(ctx, s.conn, "store a message with an invalid subject", func() (jsclient.Ack, error) {
+		return s.conn.client.Appends.Store(ctx, stored)
+	})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -42,7 +43,7 @@ func (b *Bus) storeTransfers(subj string, bodies [][]byte, done func()) {
 		b.storeSingly(subj, bodies, done)
 		return
 	}
-	b.storeBatch(&b.limiters.appends, subj, bodies, func(err error) {
+	b.client.Appends.StoreBatch(subj, bodies, func(err error) {
 		switch {
 		case b.ctx.Err() != nil:
 		case err != nil:
@@ -61,7 +62,7 @@ func (b *Bus) storeSingly(subj string, bodies [][]byte, done func()) {
 		return
 	}
 	b.retryAsync(sendTransfer, func(end func(error)) {
-		b.store(&b.limiters.appends, &nats.Msg{Subject: subj, Data: bodies[0]}, func(outcome partition.Outcome, _ uint64) {
+		b.store(b.client.Appends, &nats.Msg{Subject: subj, Data: bodies[0]}, func(outcome partition.Outcome, _ uint64) {
 			if outcome != partition.Stored {
 				end(fmt.Errorf("%s: not acknowledged", subj))
 				return
@@ -126,9 +127,9 @@ func (b *Bus) appendUpTo(t partition.AppendTransfer, last, next uint64, then fun
 
 // Transfers calls each for the transfers in a partition's log, with their sequences.
 func (c *Conn) Transfers(ctx context.Context, p int, each func(seq uint64, t *partition.Transfer)) error {
-	_, err := c.findAll(ctx, subject.LogStream(p), []string{subject.Log(p, subject.KindTransfers)}, func(m *nats.Msg, meta metadata) bool {
+	_, err := c.client.FindAll(ctx, subject.LogStream(p), []string{subject.Log(p, subject.KindTransfers)}, func(m *nats.Msg, meta jsclient.Metadata) bool {
 		if t, err := partition.DecodeTransfer(m.Data); err == nil { // else the owner rejects it
-			each(meta.seq, t)
+			each(meta.Seq, t)
 		}
 		return false
 	})

@@ -14,7 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
@@ -41,7 +43,7 @@ func (r *Records) Find(ctx context.Context, key string) ([]byte, error) {
 	if err != nil || m == nil {
 		return nil, notInstalled(err)
 	}
-	header, err := m.header()
+	header, err := m.Header()
 	if err != nil || header.Get(headerOperation) != "" {
 		return nil, err
 	}
@@ -50,7 +52,7 @@ func (r *Records) Find(ctx context.Context, key string) ([]byte, error) {
 
 // Each calls visit for every record, least recently written first.
 func (r *Records) Each(ctx context.Context, visit func(key string, data []byte) error) error {
-	return r.defs.conn.eachRecord(ctx, subject.BucketDefinitions, r.prefix+"*", func(m *storedMessage) error {
+	return r.defs.conn.eachRecord(ctx, subject.BucketDefinitions, r.prefix+"*", func(m *jsclient.Message) error {
 		return visit(m.Subject[len(definitionSubject(r.prefix)):], m.Data)
 	})
 }
@@ -77,7 +79,7 @@ func (r *Records) PurgeRevision(ctx context.Context, key string, revision uint64
 }
 
 func (r *Records) purgeBelow(ctx context.Context, key string, below uint64) error {
-	if _, err := r.defs.conn.purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(r.prefix+key), below); err != nil {
+	if _, err := r.defs.conn.client.Purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(r.prefix+key), below); err != nil {
 		return fmt.Errorf("purge %s: %w", r.prefix+key, notInstalled(err))
 	}
 	return nil
@@ -99,7 +101,7 @@ func (r *Records) Get(ctx context.Context, key string) (Record, error) {
 	if err != nil || m == nil {
 		return Record{}, err
 	}
-	header, err := m.header()
+	header, err := m.Header()
 	if err != nil || header.Get(headerOperation) != "" {
 		return Record{Revision: m.Seq, Time: m.Time}, err
 	}
@@ -111,11 +113,11 @@ func (r *Records) Get(ctx context.Context, key string) (Record, error) {
 // finding the same data counts as success.
 func (r *Records) Swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
 	attempts := 0
-	reply, err := retried(ctx, r.defs.conn, "store "+r.prefix+key, func() (pubReply, error) {
+	reply, err := retried(ctx, r.defs.conn, "store "+r.prefix+key, func() (jsclient.Ack, error) {
 		attempts++
-		return r.defs.conn.compareAndSet(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
+		return r.defs.conn.client.Appends.Store(ctx, jsclient.Expecting(definitionSubject(r.prefix+key), data, revision))
 	})
-	if err == nil && reply.refused() {
+	if err == nil && reply.Refused() {
 		err = ErrRecordChanged
 		if attempts > 1 {
 			now, getErr := r.Get(ctx, key)
@@ -144,7 +146,7 @@ func (r *Records) PutChecked(ctx context.Context, key string, check func() (data
 func (c *Conn) putChecked(ctx context.Context, stream, prefix, key string, check func() ([]byte, error)) error {
 	for { // each lost race is another writer's progress
 		var latest uint64
-		last, err := c.getMessageWait(ctx, stream, getQuery{Last: prefix + "*"})
+		last, err := c.client.Get(ctx, stream, jsclient.Query{Last: prefix + "*"})
 		if err != nil {
 			return notInstalled(err)
 		}
@@ -155,11 +157,11 @@ func (c *Conn) putChecked(ctx context.Context, stream, prefix, key string, check
 		if err != nil {
 			return err
 		}
-		m := expecting(prefix+key, data, latest)
+		m := jsclient.Expecting(prefix+key, data, latest)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, prefix+"*")
-		reply, err := c.compareAndSet(ctx, m)
+		reply, err := c.client.Appends.Store(ctx, m)
 		switch {
-		case err != nil && !isCode(err, codeConflict):
+		case err != nil && !jsclient.IsCode(err, jsclient.CodeConflict):
 			return fmt.Errorf("store the record: %w", err)
 		case reply.Error == nil:
 			return nil
@@ -184,7 +186,7 @@ func (r *Records) Permitted(ctx context.Context) error {
 	defer cancel()
 	nc := r.defs.conn.nc
 	err := natslink.Probe(ctx, nc, &nats.Msg{
-		Subject: apiMessageGet + bucketStream(subject.BucketDefinitions),
+		Subject: leader.Prefix + bucketStream(subject.BucketDefinitions),
 		Reply:   nc.NewInbox(),
 		Data:    []byte(`{"last_by_subj": "` + definitionSubject(headKey) + `"}`),
 	})
@@ -245,7 +247,7 @@ func updateJSON[T any](ctx context.Context, c *Conn, bucket, key string, edit fu
 		if err != nil {
 			return err
 		}
-		if r, err := c.compareAndSet(ctx, expecting(bucketSubject(bucket, key), data, revision)); err != nil || !r.refused() {
+		if r, err := c.client.Appends.Store(ctx, jsclient.Expecting(bucketSubject(bucket, key), data, revision)); err != nil || !r.Refused() {
 			return err
 		}
 	}
@@ -274,9 +276,9 @@ func marshalOver[T any](stored []byte, next *T) ([]byte, error) {
 
 // eachRecord calls each for the bucket's records whose keys match a filter, oldest first. It skips deletion
 // markers.
-func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(*storedMessage) error) error {
+func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(*jsclient.Message) error) error {
 	for seq := uint64(1); ; {
-		m, err := c.getMessageWait(ctx, bucketStream(bucket), getQuery{Seq: seq, Next: bucketSubject(bucket, filter)})
+		m, err := c.client.Get(ctx, bucketStream(bucket), jsclient.Query{Seq: seq, Next: bucketSubject(bucket, filter)})
 		if err != nil {
 			return notInstalled(err)
 		}
@@ -284,7 +286,7 @@ func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(
 			return nil
 		}
 		seq = m.Seq + 1
-		header, err := m.header()
+		header, err := m.Header()
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Subject, err)
 		}
@@ -311,4 +313,9 @@ func (d *Definitions) overwrite(ctx context.Context, key string, data []byte) er
 		return fmt.Errorf("store %s: %w", key, notInstalled(err))
 	}
 	return nil
+}
+
+// getLast reads the last message of a bucket's key from the leader, or nil. It may be a deletion marker.
+func (c *Conn) getLast(ctx context.Context, bucket, key string) (*jsclient.Message, error) {
+	return c.client.Get(ctx, bucketStream(bucket), jsclient.Query{Last: bucketSubject(bucket, key)})
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -115,7 +116,7 @@ func (a *Accounts) Find(ctx context.Context, name string) (*Account, error) {
 // List returns all accounts, least recently changed first.
 func (a *Accounts) List(ctx context.Context) ([]Account, error) {
 	all := []Account{}
-	err := a.defs.conn.eachRecord(ctx, subject.BucketDefinitions, accountKey+"*", func(m *storedMessage) error {
+	err := a.defs.conn.eachRecord(ctx, subject.BucketDefinitions, accountKey+"*", func(m *jsclient.Message) error {
 		var one Account
 		if err := json.Unmarshal(m.Data, &one); err != nil {
 			return fmt.Errorf("account %s: %w", m.Subject, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -62,7 +63,7 @@ func (c *Conn) SyncStates(ctx context.Context) ([]string, error) {
 // syncKeysBelow returns the last token of each key with a prefix.
 func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, error) {
 	subjects, err := c.listSubjects(ctx, subject.StreamSyncState, prefix+"*")
-	if isCode(err, codeNoStream) { // an unsharded installation has none
+	if jsclient.IsCode(err, jsclient.CodeNoStream) { // an unsharded installation has none
 		return nil, nil
 	}
 	var tokens []string
@@ -82,13 +83,13 @@ func (s *SyncState) get(ctx context.Context, key string) (Record, error) {
 func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
 	c, stream := s.conn, subject.StreamSyncState
 	if c.clustered.Load() {
-		m, err := c.getLimitedWait(ctx, &c.limiters.parts, stream, getQuery{Last: subj})
+		m, err := c.client.Parts.Get(ctx, stream, jsclient.Query{Last: subj})
 		if m == nil {
 			return Record{}, err
 		}
 		return Record{Data: m.Data, Revision: m.Seq}, err
 	}
-	m, err := await(ctx, func(done func(*nats.Msg, error)) { c.getDirect(&c.limiters.parts, stream, subj, done) })
+	m, err := jsclient.Await(ctx, func(done func(*nats.Msg, error)) { c.client.Parts.GetDirectAsync(stream, subj, done) })
 	if m == nil {
 		return Record{}, err
 	}
@@ -100,10 +101,10 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 	if limit := int(s.conn.nc.MaxPayload()) - snapshotHeadersMax; len(data) > limit {
 		return 0, fmt.Errorf("a record of the sync's state has %d bytes, at most %d: sync fewer rows or columns", len(data), limit)
 	}
-	reply, err := retried(ctx, s.conn, "store the state of a sync", func() (pubReply, error) {
-		return readSwapReply(s.conn.requestWait(ctx, &s.conn.limiters.parts, expecting(key, data, revision)))
+	reply, err := retried(ctx, s.conn, "store the state of a sync", func() (jsclient.Ack, error) {
+		return s.conn.client.Parts.Store(ctx, jsclient.Expecting(key, data, revision))
 	})
-	if err == nil && reply.refused() {
+	if err == nil && reply.Refused() {
 		err = ErrRecordChanged
 	}
 	return reply.Seq, err
@@ -189,7 +190,7 @@ func decodeSyncPage(data []byte) (map[string][]byte, error) {
 // Purge deletes the state.
 func (s *SyncState) Purge(ctx context.Context) error {
 	for _, key := range []string{syncPrefix + s.id + ".*", syncHeads + s.id} {
-		if _, err := s.conn.purge(ctx, subject.StreamSyncState, key, 0); err != nil {
+		if _, err := s.conn.client.Purge(ctx, subject.StreamSyncState, key, 0); err != nil {
 			return fmt.Errorf("delete the state of a sync: %w", err)
 		}
 	}
@@ -218,7 +219,7 @@ func (s *SyncState) erase(ctx context.Context, e *pendingErasure) error {
 		n := SyncPageOf([]byte(e.Key))
 		page, err := s.Page(ctx, n)
 		if errors.Is(err, errSyncPage) { // it may hold the key, and is of no use
-			_, err = s.conn.purge(ctx, subject.StreamSyncState, s.pageKey(n), 0)
+			_, err = s.conn.client.Purge(ctx, subject.StreamSyncState, s.pageKey(n), 0)
 		}
 		if _, found := page.Entries[string(e.Key)]; err != nil || !found {
 			return err

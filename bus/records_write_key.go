@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -131,7 +132,7 @@ type storedKey struct {
 func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
 	var all []storedKey
 	prefix := bucketSubject(subject.BucketKeys, "")
-	err := k.conn.eachRecord(ctx, subject.BucketKeys, "*", func(m *storedMessage) error {
+	err := k.conn.eachRecord(ctx, subject.BucketKeys, "*", func(m *jsclient.Message) error {
 		w, err := readWriteKey(m)
 		if err == nil {
 			all = append(all, storedKey{WriteKey: *w, hash: m.Subject[len(prefix):], revision: m.Seq, data: m.Data})
@@ -231,8 +232,8 @@ func (k *WriteKeys) Find(ctx context.Context, key string) (*WriteKey, error) {
 	}
 }
 
-func readWriteKey(m *storedMessage) (*WriteKey, error) {
-	header, err := m.header()
+func readWriteKey(m *jsclient.Message) (*WriteKey, error) {
+	header, err := m.Header()
 	if err != nil {
 		return nil, fmt.Errorf("write key %s: %w", m.Subject, err)
 	}

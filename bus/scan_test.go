@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -45,8 +45,8 @@ func eachScanner(t *testing.T, messages []nats.Msg, test func(*testing.T, *Conn,
 		"CopyAfter": func(ctx context.Context, c *Conn, end uint64, visit func(uint64) error) error {
 			return c.CopyAfter(ctx, scannedStream, 0, end, func(m Stored) error { return visit(m.Seq) })
 		},
-		"readThrough": func(ctx context.Context, c *Conn, end uint64, visit func(uint64) error) error {
-			return c.readThrough(ctx, scannedStream, end, func(_ *nats.Msg, meta metadata) error { return visit(meta.seq) })
+		"ScanTo": func(ctx context.Context, c *Conn, end uint64, visit func(uint64) error) error {
+			return c.client.ScanTo(ctx, scannedStream, end, func(_ *nats.Msg, meta jsclient.Metadata) error { return visit(meta.Seq) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) { test(t, connect(t, "guest"), read) })
@@ -90,7 +90,7 @@ func TestScanEndsWithItsCallbacksError(t *testing.T) {
 
 func TestScanResumesAfterALostConsumer(t *testing.T) {
 	t.Parallel()
-	const end = pullMax + 10 // more than the first consumer has been asked for
+	const end = jsclient.PullMax + 10 // more than the first consumer has been asked for
 	eachScanner(t, filledMessages(end), func(t *testing.T, c *Conn, read scanner) {
 		var last uint64
 		err := read(t.Context(), c, end, func(seq uint64) error {
@@ -101,10 +101,7 @@ func TestScanResumesAfterALostConsumer(t *testing.T) {
 			if seq > 1 {
 				return nil
 			}
-			c.mu.Lock()
-			pulls := slices.Collect(maps.Keys(c.pulls))
-			c.mu.Unlock()
-			return c.js.DeleteConsumer(t.Context(), scannedStream, pulls[0].name)
+			return deleteConsumers(t.Context(), c)
 		})
 		if err != nil || last != end {
 			t.Errorf("got %d messages and %v, want %d", last, err, end)
@@ -112,12 +109,30 @@ func TestScanResumesAfterALostConsumer(t *testing.T) {
 	})
 }
 
+// deleteConsumers deletes the consumers of scannedStream, which must have one.
+func deleteConsumers(ctx context.Context, c *Conn) error {
+	stream, err := c.js.Stream(ctx, scannedStream)
+	if err != nil {
+		return err
+	}
+	deleted := 0
+	for name := range stream.ConsumerNames(ctx).Name() {
+		if stream.DeleteConsumer(ctx, name) == nil { // that of an earlier scan may be gone already
+			deleted++
+		}
+	}
+	if deleted == 0 {
+		return errors.New("no consumer was deleted")
+	}
+	return nil
+}
+
 func TestScanPassesEmptyMessagesOfAnotherAccount(t *testing.T) {
 	t.Parallel()
 	data := []byte("x")
 	messages := []nats.Msg{{}, {Data: data}, {}, {}, {Header: nats.Header{"A": {"b"}}}, {Data: data}, {}}
 	withoutRetries := func(ctx context.Context, c *Conn, end uint64, visit func(uint64) error) error {
-		return c.scan(ctx, &scan{stream: scannedStream, end: end}, func(_ *nats.Msg, meta metadata) error { return visit(meta.seq) })
+		return c.client.Scan(ctx, &jsclient.Scan{Stream: scannedStream, End: end}, func(_ *nats.Msg, meta jsclient.Metadata) error { return visit(meta.Seq) })
 	}
 	eachScanner(t, messages, func(t *testing.T, c *Conn, withRetries scanner) {
 		for _, read := range []scanner{withoutRetries, withRetries} { // a retry would hide a consumer that fell silent

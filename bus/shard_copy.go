@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
@@ -93,7 +93,7 @@ func (c *shardCopy) route(m *nats.Msg) (to *copyTarget, subj string) {
 // copy stores the records that the shards lack, and computes the digest of all records.
 func (c *shardCopy) copy(ctx context.Context) error {
 	old := subject.Unsharded.Stream(0)
-	source, err := c.streamState(ctx, old)
+	source, err := c.client.StreamState(ctx, old)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *shardCopy) copy(ctx context.Context) error {
 	}
 	for i := range c.targets {
 		t := &c.targets[i]
-		state, err := c.streamState(ctx, t.stream)
+		state, err := c.client.StreamState(ctx, t.stream)
 		if err != nil {
 			return err
 		}
@@ -115,10 +115,10 @@ func (c *shardCopy) copy(ctx context.Context) error {
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w := &copyWriter{conn: c.Conn, fail: fail, window: semaphore.NewWeighted(copyBytesMax), limiter: limiter{free: math.MaxInt, policy: requestPolicy{limit: copyTimeout}}}
+	w := &copyWriter{via: c.client.Unlimited(copyTimeout), window: semaphore.NewWeighted(copyBytesMax), fail: fail}
 	var read atomic.Uint64
 	c.lease.report("copied", &read, source.Messages)
-	err = c.readThrough(ctx, old, source.Last, func(m *nats.Msg, _ metadata) error {
+	err = c.client.ScanTo(ctx, old, source.Last, func(m *nats.Msg, _ jsclient.Metadata) error {
 		read.Add(1)
 		return c.copyRecord(ctx, w, m)
 	})
@@ -169,11 +169,10 @@ func (c *shardCopy) copyRecord(ctx context.Context, w *copyWriter, m *nats.Msg) 
 
 // copyWriter publishes in order without waiting for each acknowledgement.
 type copyWriter struct {
-	conn    *Conn
-	limiter limiter // never full, because its queue could reorder
-	window  *semaphore.Weighted
-	fail    context.CancelCauseFunc
-	stored  atomic.Uint64
+	via    *jsclient.Requester // unlimited, because a queue could reorder
+	window *semaphore.Weighted
+	fail   context.CancelCauseFunc
+	stored atomic.Uint64
 }
 
 func (w *copyWriter) write(ctx context.Context, m *nats.Msg) error {
@@ -181,12 +180,12 @@ func (w *copyWriter) write(ctx context.Context, m *nats.Msg) error {
 	if err := w.window.Acquire(ctx, size); err != nil {
 		return err
 	}
-	w.conn.request(&w.limiter, m, func(response *nats.Msg, err error) {
+	w.via.Send(m, func(response *nats.Msg, err error) {
 		defer w.window.Release(size)
-		switch r, err := readSwapReply(response, err); {
+		switch r, err := jsclient.ReadAck(response, err); {
 		case err != nil:
 			w.fail(fmt.Errorf("copy a record: %w", err))
-		case r.refused():
+		case r.Refused():
 			w.fail(fmt.Errorf("copy a record: %w", ErrRecordChanged))
 		default:
 			w.stored.Add(1)
@@ -204,9 +203,9 @@ func (c *shardCopy) verify(ctx context.Context) error {
 	for i := range c.targets {
 		group.Go(func() error {
 			t, found := &c.targets[i], recordDigest{hash: xxhash.New()}
-			state, err := c.streamState(reading, t.stream)
+			state, err := c.client.StreamState(reading, t.stream)
 			if err == nil {
-				err = c.readThrough(reading, t.stream, state.Last, func(m *nats.Msg, _ metadata) error {
+				err = c.client.ScanTo(reading, t.stream, state.Last, func(m *nats.Msg, _ jsclient.Metadata) error {
 					read.Add(1)
 					found.add(m.Subject, m.Header.Get(snapshotparts.Header), m.Data)
 					return nil
@@ -238,7 +237,7 @@ func (c *shardCopy) clear(ctx context.Context, differing []uint64) error {
 		if err := c.checkUnrecorded(ctx); err != nil {
 			return err
 		}
-		if _, err := c.purge(ctx, c.targets[i].stream, "", end); err != nil {
+		if _, err := c.client.Purge(ctx, c.targets[i].stream, "", end); err != nil {
 			return err
 		}
 		failure = fmt.Errorf("verify %s: %w", c.targets[i].stream, errShardsDiffer)

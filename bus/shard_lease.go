@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
@@ -36,7 +37,7 @@ type migrationLease struct {
 // try calls do under the lease, unless another node holds it.
 func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, err error) {
 	subj := bucketSubject(subject.BucketInstallation, migrationKey)
-	held, err := l.conn.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: subj})
+	held, err := l.conn.client.Get(ctx, bucketStream(subject.BucketInstallation), jsclient.Query{Last: subj})
 	if err != nil {
 		return false, fmt.Errorf("read the migration's lease: %w", err)
 	}
@@ -51,11 +52,11 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 			return false, nil
 		}
 	}
-	r, err := l.conn.compareAndSet(ctx, expecting(subj, []byte(l.describe()), revision))
+	r, err := l.conn.client.Appends.Store(ctx, jsclient.Expecting(subj, []byte(l.describe()), revision))
 	if err != nil {
 		return false, fmt.Errorf("take the migration's lease: %w", err)
 	}
-	if r.refused() {
+	if r.Refused() {
 		return false, nil
 	}
 	holding, release := context.WithCancel(ctx)
@@ -66,7 +67,7 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 		for l.logged = (time.Time{}); retry.Sleep(holding, l.expiry/leaseRenewals) == nil; {
 			progress := l.describe()
 			l.log("migrating the snapshots to shards", progress)
-			_, _ = l.conn.compareAndSet(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over
+			_, _ = l.conn.client.Appends.Store(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over
 		}
 	})
 	return true, do()
@@ -94,5 +95,5 @@ func (l *migrationLease) log(what, progress string) {
 
 // remove deletes the record. One that stays has no effect on a sharded installation.
 func (l *migrationLease) remove(ctx context.Context) {
-	_, _ = l.conn.purge(ctx, bucketStream(subject.BucketInstallation), bucketSubject(subject.BucketInstallation, migrationKey), 0)
+	_, _ = l.conn.client.Purge(ctx, bucketStream(subject.BucketInstallation), bucketSubject(subject.BucketInstallation, migrationKey), 0)
 }

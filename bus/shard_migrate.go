@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 )
@@ -132,8 +133,8 @@ func retriesMigration(err error) bool {
 }
 
 func lacksStorage(err error) bool {
-	code, _, _ := errorCodes(err)
-	return allPeersFull(err) || slices.Contains([]int{codeAccountFull, codeServerFull, codeStoreFailed, codeNoStorage}, code)
+	code, _ := jsclient.ErrorCode(err)
+	return jsclient.AllPeersFull(err) || slices.Contains([]int{codeAccountFull, codeServerFull, codeStoreFailed, jsclient.CodeNoStorage}, code)
 }
 
 // explain adds the remedy. A server whose disk is full may just stop responding, so every

@@ -19,6 +19,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
@@ -189,7 +190,7 @@ func (s *oldSite) awaitOffDisk(text string) {
 		if check(s.tb, err); found == 0 {
 			return
 		}
-		if retry.Sleep(ctx, backoffMin) != nil {
+		if retry.Sleep(ctx, jsclient.BackoffMin) != nil {
 			s.tb.Fatalf("%q is still on disk %d times", text, found)
 		}
 	}
@@ -246,7 +247,7 @@ func TestMigrationByFrozenNode(t *testing.T) {
 						check(t, s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: b.snapshotSubject(p, key), Data: s.users[key]}))
 						continue
 					}
-					_, err := s.conn.purge(t.Context(), b.inst.Snapshots().Stream(p), b.snapshotSubject(p, key), 0)
+					_, err := s.conn.client.Purge(t.Context(), b.inst.Snapshots().Stream(p), b.snapshotSubject(p, key), 0)
 					check(t, err)
 					delete(s.users, key)
 				}

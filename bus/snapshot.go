@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -66,7 +67,7 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 		b.readLeader(stream, subj, done)
 		return
 	}
-	b.getDirect(&b.limiters.direct, stream, subj, func(m *nats.Msg, err error) {
+	b.client.Direct.GetDirectAsync(stream, subj, func(m *nats.Msg, err error) {
 		if err != nil || m == nil {
 			done(nil, 0, err)
 			return
@@ -82,12 +83,12 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 
 // readLeader reads the last record of subj from the stream's leader.
 func (b *Bus) readLeader(stream, subj string, done func(data []byte, seq uint64, err error)) {
-	b.getLimited(&b.limiters.records, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
+	b.client.Records.GetAsync(stream, jsclient.Query{Last: subj}, func(m *jsclient.Message, err error) {
 		if err != nil || m == nil {
 			done(nil, 0, err)
 			return
 		}
-		h, err := m.header()
+		h, err := m.Header()
 		if err != nil {
 			done(nil, m.Seq, err)
 			return
@@ -131,7 +132,7 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 
 // recordWait is the blocking form of readRecord.
 func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint64, error) {
-	r, err := await(ctx, func(done func(Record, error)) {
+	r, err := jsclient.Await(ctx, func(done func(Record, error)) {
 		b.readRecord(stream, subj, func(data []byte, seq uint64, err error) { done(Record{Data: data, Revision: seq}, err) })
 	})
 	return r.Data, r.Revision, err

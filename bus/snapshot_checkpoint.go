@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -159,7 +160,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 		case stored != nil && stored.Later(s.Checkpoint):
 			done(partition.CheckpointSaved{Outcome: partition.Refused})
 		default:
-			b.store(&b.limiters.appends, expecting(checkpointSubject(p), data, revision), func(outcome partition.Outcome, _ uint64) {
+			b.store(b.client.Appends, jsclient.Expecting(checkpointSubject(p), data, revision), func(outcome partition.Outcome, _ uint64) {
 				if outcome == partition.Refused { // another owner saved first: compare again
 					b.SaveCheckpoint(p, s, done)
 					return
@@ -175,7 +176,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 
 // Checkpoint reads a partition's stored checkpoint, nil if there is none.
 func (c *Conn) Checkpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketCheckpoints), getQuery{Last: checkpointSubject(p)})
+	m, err := c.client.Get(ctx, bucketStream(subject.BucketCheckpoints), jsclient.Query{Last: checkpointSubject(p)})
 	if err != nil || m == nil || len(m.Data) == 0 { // a deletion marker is empty
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -68,15 +69,15 @@ type shardReader struct {
 // read continues up to the sequence last.
 func (r *shardReader) read(ctx context.Context, last uint64) error {
 	// With a filter, the server would first count all subjects.
-	s := scan{stream: r.layout.Stream(r.shard), after: r.seen, end: last, beyond: r.follow}
-	s.resume = func(err error, stalls int) error {
-		if ctx.Err() != nil || stalls == sweepAttemptsMax {
+	s := jsclient.Scan{Stream: r.layout.Stream(r.shard), After: r.seen, End: last, Beyond: r.follow}
+	s.Resume = func(err error, stalls int) error {
+		if ctx.Err() != nil || stalls == stallsMax {
 			return fmt.Errorf("read the snapshots: %w", err)
 		}
 		return nil
 	}
-	return r.conn.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
-		r.seen = meta.seq
+	return r.conn.client.Scan(ctx, &s, func(m *nats.Msg, meta jsclient.Metadata) error {
+		r.seen = meta.Seq
 		name, ok := r.layout.Key(m.Subject)
 		key := membership.UserKey(name)
 		if !ok || len(m.Data) == 0 || address.IsKey(key) {
@@ -137,11 +138,11 @@ func (c *Conn) SavedUntil(ctx context.Context, now time.Time) (time.Time, error)
 }
 
 // firstUnsaved returns the message after a partition's checkpoint, or nil if there is none.
-func (c *Conn) firstUnsaved(ctx context.Context, p int) (*storedMessage, error) {
+func (c *Conn) firstUnsaved(ctx context.Context, p int) (*jsclient.Message, error) {
 	stored, err := c.Checkpoint(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	saved := cmp.Or(stored, &partition.Checkpoint{}).Seq
-	return c.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: saved + 1, Next: ">"})
+	return c.client.Get(ctx, subject.LogStream(p), jsclient.Query{Seq: saved + 1, Next: ">"})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
@@ -24,7 +25,7 @@ var errPartGone = errors.New("the snapshot was replaced while it was read")
 // saveInParts stores the parts, and then the main record. The id names the parts, and must be new.
 func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
 	parts := slices.Collect(slices.Chunk(s.Data[size:], size))
-	m := expecting(subj, s.Data[:size], s.Revision)
+	m := jsclient.Expecting(subj, s.Data[:size], s.Revision)
 	named := snapshotparts.Parts{ID: id, Count: len(parts)}
 	m.Header.Set(snapshotparts.Header, named.String())
 	b.inParts.Store(subj, nil)
@@ -32,7 +33,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 	var next func(i int)
 	next = func(i int) {
 		if i == len(parts) {
-			b.store(&b.limiters.parts, m, func(outcome partition.Outcome, seq uint64) {
+			b.store(b.client.Parts, m, func(outcome partition.Outcome, seq uint64) {
 				if outcome == partition.Stored {
 					b.purgeParts(p, subj, first)
 				}
@@ -41,7 +42,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 			return
 		}
 		part := &nats.Msg{Subject: named.Subject(subj, i), Data: parts[i]}
-		b.store(&b.limiters.parts, part, func(outcome partition.Outcome, seq uint64) {
+		b.store(b.client.Parts, part, func(outcome partition.Outcome, seq uint64) {
 			if outcome != partition.Stored {
 				done(partition.Doubt, 0)
 				return
@@ -57,9 +58,9 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 
 // saveWhole stores a record without parts, and purges the previous record's parts.
 func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
-	w := newWrite(subj, s.Revision)
-	w.msg.Data = s.Data
-	b.storePooled(&b.limiters.snapshots, w, func(outcome partition.Outcome, seq uint64) {
+	w := jsclient.NewPooledWrite(subj, s.Revision)
+	w.Msg.Data = s.Data
+	b.storePooled(b.client.Snapshots, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
 			if _, had := b.inParts.LoadAndDelete(subj); had {
 				b.purgeParts(p, subj, seq)
@@ -73,7 +74,7 @@ func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func
 // removes them.
 func (b *Bus) purgeParts(p int, subj string, below uint64) {
 	b.start(func() {
-		if _, err := b.purge(b.ctx, b.inst.Snapshots().Stream(p), subj+".>", below); err != nil && b.ctx.Err() == nil {
+		if _, err := b.client.Purge(b.ctx, b.inst.Snapshots().Stream(p), subj+".>", below); err != nil && b.ctx.Err() == nil {
 			b.log.Warn("could not delete the parts of a replaced snapshot", "subject", subj, "err", err)
 		}
 	})
@@ -94,7 +95,7 @@ func (b *Bus) appendParts(stream, subj string, h nats.Header, data []byte, seq u
 			done(data, err)
 			return
 		}
-		b.getMessage(stream, getQuery{Last: subj}, func(now *storedMessage, err error) {
+		b.client.API.GetAsync(stream, jsclient.Query{Last: subj}, func(now *jsclient.Message, err error) {
 			if err == nil && (now == nil || now.Seq != seq) {
 				err = errPartGone
 			}
@@ -106,7 +107,7 @@ func (b *Bus) appendParts(stream, subj string, h nats.Header, data []byte, seq u
 // readPart reads a part, or nil if it is gone. Parts are immutable, so any replica that has it will do; a
 // read from the leader costs many times as much.
 func (b *Bus) readPart(stream, subj string, done func([]byte, error)) {
-	b.getDirect(&b.limiters.parts, stream, subj, func(m *nats.Msg, err error) {
+	b.client.Parts.GetDirectAsync(stream, subj, func(m *nats.Msg, err error) {
 		switch {
 		case m != nil:
 			done(m.Data, nil)
@@ -115,7 +116,7 @@ func (b *Bus) readPart(stream, subj string, done func([]byte, error)) {
 			done(nil, err)
 			return
 		}
-		b.getLimited(&b.limiters.parts, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
+		b.client.Parts.GetAsync(stream, jsclient.Query{Last: subj}, func(m *jsclient.Message, err error) {
 			if m == nil {
 				done(nil, err)
 				return

@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -69,12 +69,12 @@ func (b *Bus) ScanSnapshotsAfter(start <-chan struct{}, p int, s partition.ScanS
 		}
 		for attempts := 1; ; attempts++ {
 			before := sc.last
-			sc.limiter = resendingLimiter(wait)
+			sc.via = b.client.Resending(wait)
 			err := sc.run(p)
 			if err == nil || !b.awaitRetry(attempts, err, "scan the snapshots", "partition", p, "after", sc.last) {
 				return
 			}
-			if sc.last == before && (errors.Is(err, errTimeout) || errors.Is(err, errSilence)) {
+			if sc.last == before && jsclient.IsTimeout(err) {
 				wait += min(wait, scanWaitMax)
 			}
 		}
@@ -87,17 +87,17 @@ func (b *Bus) prepareScan(p int, start <-chan struct{}) *recordfile.File {
 	if start == nil {
 		return b.local.caughtUp(b.ctx, p)
 	}
-	state, err := b.streamState(b.ctx, b.inst.Snapshots().Stream(p))
+	state, err := b.client.StreamState(b.ctx, b.inst.Snapshots().Stream(p))
 	if err != nil || state.Messages <= smallShard {
 		return b.local.caughtUp(b.ctx, p)
 	}
 	if b.local.farBehind(p, state.Last) {
-		b.yielding.Add(1)
+		resume := b.client.Yield()
 		select {
 		case <-start:
 		case <-time.After(yieldMax):
 		}
-		b.yielding.Add(-1)
+		resume()
 	}
 	copied := b.local.caughtUp(b.ctx, p)
 	select {
@@ -112,7 +112,7 @@ type snapshotScan struct {
 	scan    int
 	records bool
 	each    func(partition.SnapshotsScanned)
-	limiter *limiter
+	via     *jsclient.Requester
 	heads   []partition.SnapshotHead
 	bytes   int    // of the records in heads
 	marker  uint64 // its sequence; 0 until it is stored
@@ -133,7 +133,7 @@ func (s *snapshotScan) storeMarker(p int) error {
 			return nil
 		}
 	}
-	r, err := readSwapReply(s.bus.requestWait(s.bus.ctx, s.limiter, &nats.Msg{Subject: marker}))
+	r, err := s.via.Store(s.bus.ctx, &nats.Msg{Subject: marker})
 	if err == nil {
 		s.marker = r.Seq
 	}
@@ -147,11 +147,8 @@ func (s *snapshotScan) run(p int) error {
 			return err
 		}
 	}
-	cfg := consumerConfig{
-		Deliver: deliverFrom, StartSeq: s.last + 1,
-		Filters: []string{prefix + "*"}, limiter: s.limiter,
-	}
-	if err := s.bus.sweep(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
+	cfg := jsclient.ConsumerConfig{StartSeq: s.last + 1, Filters: []string{prefix + "*"}, Via: s.via}
+	if err := s.bus.client.Read(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
 		return err
 	}
 	all, err := s.catchUp(stream, cfg)
@@ -165,32 +162,32 @@ func (s *snapshotScan) run(p int) error {
 // catchUp reports whether every key has been seen. A record that is replaced during the scan moves to the
 // end, perhaps beyond the marker. If at some instant no record follows the last one seen, every key's record
 // preceded it and was seen.
-func (s *snapshotScan) catchUp(stream string, cfg consumerConfig) (all bool, err error) {
+func (s *snapshotScan) catchUp(stream string, cfg jsclient.ConsumerConfig) (all bool, err error) {
 	for range scanRoundsMax {
-		next, err := s.bus.getLimitedWait(s.bus.ctx, s.limiter, stream, getQuery{Seq: s.last + 1, Next: cfg.Filters[0]})
+		next, err := s.via.Get(s.bus.ctx, stream, jsclient.Query{Seq: s.last + 1, Next: cfg.Filters[0]})
 		if err != nil || next == nil {
 			return err == nil, err
 		}
-		state, err := s.bus.streamStateLimited(s.bus.ctx, s.limiter, stream)
+		state, err := s.via.StreamState(s.bus.ctx, stream)
 		if err != nil {
 			return false, err
 		}
 		s.marker, cfg.StartSeq = state.Last, s.last+1
-		if err := s.bus.sweep(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
+		if err := s.bus.client.Read(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
 			return false, err
 		}
 	}
 	return false, nil
 }
 
-// record handles one record, and ends the sweep at or beyond the marker.
-func (s *snapshotScan) record(m *nats.Msg, meta metadata) error {
-	s.last = meta.seq
+// record handles one record, and ends the read at or beyond the marker.
+func (s *snapshotScan) record(m *nats.Msg, meta jsclient.Metadata) error {
+	s.last = meta.Seq
 	if key, ok := s.keyOf(m); ok {
 		s.add(key, m.Data)
 	}
-	if meta.seq >= s.marker {
-		return errEnough
+	if meta.Seq >= s.marker {
+		return jsclient.ErrEnough
 	}
 	return nil
 }

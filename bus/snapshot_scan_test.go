@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -33,10 +36,17 @@ func TestScanOutlastsSlowServer(t *testing.T) {
 	b.SaveSnapshot(0, partition.SaveSnapshot{Key: "u", Data: data}, func(in partition.SnapshotSaved) { saved <- in })
 	<-saved
 
+	short, err := Connect(t.Context(), Config{InProcess: s.InProcess(), RequestTimeout: 100 * time.Millisecond, ConnectPatience: testutil.Timeout})
+	testutil.Must(t, err)
+	t.Cleanup(short.Close)
+	hasty, err := short.Open(t.Context())
+	testutil.Must(t, err)
+	t.Cleanup(hasty.Close)
+
 	const askedMax = 20
 	asked := slowDown(t, s.InProcess().(*server.Server).GlobalAccount(), c, 3, askedMax)
 	scanned := make(chan partition.SnapshotsScanned, 1)
-	b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1}, func(in partition.SnapshotsScanned) { scanned <- in })
+	hasty.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1}, func(in partition.SnapshotsScanned) { scanned <- in })
 	if in := <-scanned; len(in.Heads) != 1 || !in.All {
 		t.Errorf("a scan tells %+v, want the one key", in)
 	}
@@ -107,9 +117,9 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 }
 
 // slowDown creates each snapshot consumer only after that many requests for it, and all of them once too many
-// consumers were requested. It reports how many were requested by a connection with a short timeout.
+// consumers were requested. It reports how many were requested.
 func slowDown(t *testing.T, account *server.Account, c *Conn, times, askedMax int) *atomic.Int64 {
-	const create = apiConsumerCreate + "SNAPSHOTS_0"
+	const create = jsclient.APIConsumerCreate + "SNAPSHOTS_0"
 	if err := account.AddMapping(create+".*", "slow.{{wildcard(1)}}"); err != nil {
 		t.Fatal(err)
 	}
@@ -128,9 +138,24 @@ func slowDown(t *testing.T, account *server.Account, c *Conn, times, askedMax in
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.cfg.RequestTimeout = sweepEvery
-	c.req.mu.Lock()
-	defer c.req.mu.Unlock()
-	c.req.timeout.limit = sweepEvery
 	return consumers
+}
+
+// newServerConn starts a server and connects to it.
+func newServerConn(t *testing.T) (*embedded.Server, *Conn) {
+	s, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Shutdown(); err != nil {
+			t.Error(err)
+		}
+	})
+	c, err := Connect(t.Context(), Config{InProcess: s.InProcess()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return s, c
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 )
 
 // mute is a tracer that must never be called.
@@ -79,7 +80,7 @@ func BenchmarkReadMessage(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				seq++
-				r.message(m, metadata{seq: seq, delivery: seq})
+				r.message(m, jsclient.Metadata{Seq: seq})
 			}
 			if delivered != seq {
 				b.Fatalf("delivered up to %d, want %d", delivered, seq)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -58,10 +59,10 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 		c = &partition.Checkpoint{}
 	}
 	done := max(c.Seq, c.Beyond.Seq)
-	if log, err := b.streamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, done) < tailMin {
+	if log, err := b.client.StreamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, done) < tailMin {
 		return err
 	}
-	state, err := b.streamState(ctx, subject.StreamTransitions)
+	state, err := b.client.StreamState(ctx, subject.StreamTransitions)
 	if err != nil || state.Messages == 0 {
 		return err
 	}
@@ -107,9 +108,9 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 	if after >= last {
 		return nil
 	}
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
-	return b.sweepTo(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta metadata) error {
-		stored := &storedMessage{Subject: m.Subject, Seq: meta.seq, Time: time.Unix(0, meta.time), Data: m.Data}
+	cfg := jsclient.ConsumerConfig{StartSeq: after + 1}
+	return b.client.ReadTo(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta jsclient.Metadata) error {
+		stored := &jsclient.Message{Subject: m.Subject, Seq: meta.Seq, Time: time.Unix(0, meta.Time), Data: m.Data}
 		b.transitionCache.add(strings.Clone(m.Subject), b.decodeMembership(&partition.RegisterKey{}, stored))
 		return nil
 	})

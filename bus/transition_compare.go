@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -66,22 +68,22 @@ func (b *Bus) compareAll(batch []*comparison) error {
 		c.compare = partition.NewComparison()
 		byPartition[c.p] = append(byPartition[c.p], c)
 	}
-	state, err := b.streamState(b.ctx, subject.StreamTransitions)
+	state, err := b.client.StreamState(b.ctx, subject.StreamTransitions)
 	if err != nil {
 		return err
 	}
 	// Earlier messages are read too. The server would store no transition while it looks for each subject's last
 	// one, which takes over a second for 250,000 records.
-	cfg := consumerConfig{Deliver: deliverAll}
-	err = b.sweep(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
+	cfg := jsclient.ConsumerConfig{}
+	err = b.client.Read(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta jsclient.Metadata) error {
 		key, token, ok := parseRegisterSubject(m.Subject)
 		if !ok {
 			return nil
 		}
 		for _, c := range byPartition[subject.Partition(token, b.inst.Partitions)] {
-			last := partition.Register{Kind: kindOf(m.Data), Sequence: meta.seq}
+			last := partition.Register{Kind: kindOf(m.Data), Sequence: meta.Seq}
 			if c.details && last.Kind == membership.Entered {
-				last.Details = records.PackJSON(m.Data, meta.time/int64(time.Millisecond))
+				last.Details = records.PackJSON(m.Data, meta.Time/int64(time.Millisecond))
 			}
 			c.compare.Message(key, last)
 		}
@@ -113,12 +115,12 @@ func (b *Bus) compareSnapshots(c *comparison) error {
 		return b.eachCopied(c.p, file, c.compare.Snapshot)
 	}
 	stream := b.inst.Snapshots().Stream(c.p)
-	state, err := b.streamState(b.ctx, stream)
+	state, err := b.client.StreamState(b.ctx, stream)
 	if err != nil {
 		return err
 	}
-	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(c.p) + "*"}}
-	return b.sweep(b.ctx, stream, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
+	cfg := jsclient.ConsumerConfig{Filters: []string{b.inst.Snapshots().Prefix(c.p) + "*"}}
+	return b.client.Read(b.ctx, stream, cfg, state.Last, func(m *nats.Msg, _ jsclient.Metadata) error {
 		if key, ok := b.inst.Snapshots().Key(m.Subject); ok && m.Header.Get(headerOperation) == "" {
 			c.compare.Snapshot(membership.UserKey(key), m.Data)
 		}
@@ -143,7 +145,7 @@ func parseRegisterSubject(s string) (partition.RegisterKey, subject.Token, bool)
 // membership record, so it decodes only those that do not begin as Usher's do.
 func kindOf(data []byte) membership.TransitionKind {
 	for _, kind := range [...]membership.TransitionKind{membership.Entered, membership.Exited} {
-		if name, _, ok := cutPlainString(data, `{"type":"`); ok && string(name) == kind.String() && json.Valid(data) {
+		if name, ok := leadingType(data); ok && string(name) == kind.String() && json.Valid(data) {
 			return kind
 		}
 	}
@@ -152,4 +154,14 @@ func kindOf(data []byte) membership.TransitionKind {
 		return membership.NoTransition
 	}
 	return t.Kind
+}
+
+// leadingType returns the type of a stored transition without decoding it, if that is the first field and has no escapes.
+func leadingType(data []byte) (name []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(data, []byte(`{"type":"`))
+	if !ok {
+		return nil, false
+	}
+	name, _, ok = bytes.Cut(rest, []byte(`"`))
+	return name, ok && bytes.IndexByte(name, '\\') < 0
 }

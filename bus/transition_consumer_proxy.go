@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -50,6 +51,9 @@ const (
 // codeBadSetting is JetStream's code for invalid consumer settings.
 const codeBadSetting = 10012
 
+// codeConsumerExists is JetStream's error code for a consumer that exists with other settings.
+const codeConsumerExists = 10148
+
 // consumerProxy serves the consumer requests of other accounts.
 type consumerProxy struct{ conn *Conn }
 
@@ -75,7 +79,7 @@ func (o *consumerProxy) serve(m *nats.Msg) {
 	ctx, cancel := context.WithTimeout(context.Background(), proxyTimeout)
 	defer cancel()
 	response, err := o.do(ctx, m)
-	if refused, ok := errors.AsType[*apiError](err); ok {
+	if refused, ok := errors.AsType[*jsclient.APIError](err); ok {
 		response, err = json.Marshal(map[string]any{"error": refused})
 	}
 	if err == nil {
@@ -94,16 +98,16 @@ func (o *consumerProxy) do(ctx context.Context, m *nats.Msg) (json.RawMessage, e
 	case err != nil:
 		return nil, err
 	case !ok:
-		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "the consumer needs a name"}
+		return nil, &jsclient.APIError{Code: 400, ErrCode: codeBadSetting, Description: "the consumer needs a name"}
 	case verb == subject.ConsumerCreate:
 		return o.create(ctx, m, stream, name, owner)
 	case verb == subject.ConsumerDelete:
 		if err := o.checkOwner(ctx, stream, name, owner); err != nil {
 			return nil, err
 		}
-		return o.call(ctx, apiConsumerDelete+stream+"."+name, nil)
+		return o.call(ctx, jsclient.APIConsumerDelete+stream+"."+name, nil)
 	default:
-		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "this subject only creates and deletes consumers"}
+		return nil, &jsclient.APIError{Code: 400, ErrCode: codeBadSetting, Description: "this subject only creates and deletes consumers"}
 	}
 }
 
@@ -113,11 +117,11 @@ func (o *consumerProxy) create(ctx context.Context, m *nats.Msg, stream, name, o
 	if err != nil {
 		return nil, err
 	}
-	api := apiConsumerCreate + strings.TrimPrefix(m.Subject, subject.ConsumerCreatePrefix) // with the filter, if there is one
+	api := jsclient.APIConsumerCreate + strings.TrimPrefix(m.Subject, subject.ConsumerCreatePrefix) // with the filter, if there is one
 	if wanted := request.Action; wanted != actionUpdate {
 		request.Action = actionCreate
 		response, err := o.call(ctx, api, request)
-		if wanted == actionCreate || !isCode(err, codeConsumerExists) {
+		if wanted == actionCreate || !jsclient.IsCode(err, codeConsumerExists) {
 			return response, err
 		}
 	}
@@ -132,7 +136,7 @@ func (o *consumerProxy) create(ctx context.Context, m *nats.Msg, stream, name, o
 func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	var r consumerRequest
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "invalid request: " + err.Error()}
+		return nil, &jsclient.APIError{Code: 400, ErrCode: codeBadSetting, Description: "invalid request: " + err.Error()}
 	}
 	for setting, value := range r.Config {
 		switch {
@@ -140,7 +144,7 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 		case isUnset(value):
 			delete(r.Config, setting)
 		default:
-			return nil, &apiError{
+			return nil, &jsclient.APIError{
 				Code: 400, ErrCode: codeBadSetting,
 				Description: fmt.Sprintf("%s is not allowed for other accounts: use a pull consumer without it", setting),
 			}
@@ -149,7 +153,7 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	metadata := make(map[string]string)
 	if given, ok := r.Config["metadata"]; ok && !isUnset(given) {
 		if err := json.Unmarshal(given, &metadata); err != nil {
-			return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "metadata: " + err.Error()}
+			return nil, &jsclient.APIError{Code: 400, ErrCode: codeBadSetting, Description: "metadata: " + err.Error()}
 		}
 	}
 	metadata[ownerKey] = owner
@@ -175,18 +179,18 @@ func (o *consumerProxy) checkOwner(ctx context.Context, stream, name, owner stri
 			Metadata map[string]string `json:"metadata"`
 		} `json:"config"`
 	}
-	if err := o.conn.call(ctx, &o.conn.limiters.api, apiConsumerInfo+stream+"."+name, nil, &info); err != nil {
+	if err := o.conn.client.API.Call(ctx, jsclient.APIConsumerInfo+stream+"."+name, nil, &info); err != nil {
 		return err
 	}
 	if of := info.Config.Metadata[ownerKey]; of != "" && of != owner {
-		return &apiError{Code: 403, ErrCode: codeConsumerExists, Description: fmt.Sprintf("consumer %s of %s belongs to another user", name, stream)}
+		return &jsclient.APIError{Code: 403, ErrCode: codeConsumerExists, Description: fmt.Sprintf("consumer %s of %s belongs to another user", name, stream)}
 	}
 	return nil
 }
 
 func (o *consumerProxy) call(ctx context.Context, subj string, body any) (json.RawMessage, error) {
 	var response json.RawMessage
-	err := o.conn.call(ctx, &o.conn.limiters.api, subj, body, &response)
+	err := o.conn.client.API.Call(ctx, subj, body, &response)
 	return response, err
 }
 

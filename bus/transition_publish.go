@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/records"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -33,14 +34,14 @@ func (b *Bus) publish(p partition.Publish, done func(partition.Published)) {
 		return
 	}
 
-	w := newWrite(subj, p.Expected)
-	w.body = b.transitionBody(w.body[:0], &p)
-	w.msg.Data = w.body
-	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
+	w := jsclient.NewPooledWrite(subj, p.Expected)
+	w.Body = b.transitionBody(w.Body[:0], &p)
+	w.Msg.Data = w.Body
+	w.SetHeader(subject.HeaderPosition, p.Transition.Position.String())
 
-	report := b.publishTrace(p, &w.msg, done)
+	report := b.publishTrace(p, &w.Msg, done)
 	sent := time.Now()
-	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
+	b.storePooled(b.client.Transitions, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
 			b.records.indexes.noteStored(p.Expected, seq, sent)
 			b.onTransitionStored(subj, p)
@@ -90,13 +91,13 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 }
 
 func (b *Bus) readRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
-	q := getQuery{Last: membershipSubject(&r.Register)}
+	q := jsclient.Query{Last: membershipSubject(&r.Register)}
 	if last, ok := b.transitionCache.take(q.Last, &r.Register); ok {
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		return
 	}
 	b.retryAsync("read a membership record", func(end func(error)) {
-		b.getMessage(subject.StreamTransitions, q, func(m *storedMessage, err error) {
+		b.client.API.GetAsync(subject.StreamTransitions, q, func(m *jsclient.Message, err error) {
 			end(err)
 			if err != nil || b.ctx.Err() != nil {
 				return
@@ -110,7 +111,7 @@ func (b *Bus) readRegister(r partition.ReadRegister, done func(partition.Registe
 
 // decodeMembership decodes a membership record's last message. For one that Usher did not write it returns only
 // the sequence, so that the next transition replaces it.
-func (b *Bus) decodeMembership(key *partition.RegisterKey, m *storedMessage) partition.Register {
+func (b *Bus) decodeMembership(key *partition.RegisterKey, m *jsclient.Message) partition.Register {
 	out := partition.Register{Audience: key.Audience, Shadow: key.Shadow}
 	if m == nil {
 		return out
@@ -141,22 +142,22 @@ func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.T
 	}
 	var in partition.TransitionChecked
 	b.retryInBackground("check the last transition", func(ctx context.Context) error {
-		m, err := b.getMessageWait(ctx, subject.StreamTransitions, getQuery{Seq: want.Sequence})
+		m, err := b.client.Get(ctx, subject.StreamTransitions, jsclient.Query{Seq: want.Sequence})
 		if err != nil || m != nil {
 			in = partition.TransitionChecked{Intact: isTransition(m, &want)}
 			return err
 		}
-		state, err := b.streamState(ctx, subject.StreamTransitions)
+		state, err := b.client.StreamState(ctx, subject.StreamTransitions)
 		in = partition.TransitionChecked{Removed: want.Sequence <= state.Last}
 		return err
 	}, func() { done(in) })
 }
 
 // isTransition reports whether a message, which may be nil, is the wanted transition.
-func isTransition(m *storedMessage, want *partition.StoredTransition) bool {
+func isTransition(m *jsclient.Message, want *partition.StoredTransition) bool {
 	if m == nil || m.Subject != membershipSubject(&want.Register) {
 		return false
 	}
-	h, err := m.header()
+	h, err := m.Header()
 	return err == nil && h.Get(subject.HeaderPosition) == want.Position.String()
 }

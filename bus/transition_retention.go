@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,20 +40,20 @@ type exitCutoffs struct {
 }
 
 // expired reports whether a transition that was stored before c.blank is an expired exit.
-func (c exitCutoffs) expired(m *nats.Msg, record recordID, meta metadata) bool {
-	if kind, _, ok := cutPlainString(m.Data, `{"type":"`); ok && string(kind) != membership.Exited.String() {
+func (c exitCutoffs) expired(m *nats.Msg, record recordID, meta jsclient.Metadata) bool {
+	if kind, ok := leadingType(m.Data); ok && string(kind) != membership.Exited.String() {
 		return false // without decoding it
 	}
 	var t struct{ Type, Key, UserID, AnonymousID string }
 	if json.Unmarshal(m.Data, &t) != nil || t.Type != membership.Exited.String() {
 		return false
 	}
-	stored := time.Unix(0, meta.time)
+	stored := time.Unix(0, meta.Time)
 	if stored.Before(c.all) {
 		return true
 	}
 	anonymous := t.UserID == "" && t.AnonymousID == t.Key
-	return anonymous && (stored.Before(c.anonymous) || !c.holds.holds(record, m.Subject, meta.seq))
+	return anonymous && (stored.Before(c.anonymous) || !c.holds.holds(record, m.Subject, meta.Seq))
 }
 
 // recordID is a hash of a record's subject, long enough to rule out collisions.
@@ -132,26 +133,26 @@ func (b *Bus) forgetExits(ctx context.Context, cutoffs exitCutoffs) (forgotten i
 //
 // It reads every transition. To find each subject's last one itself, the server would store nothing for seconds.
 func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs, from uint64) (exits map[recordID]uint64, next uint64, err error) {
-	state, err := b.streamState(ctx, subject.StreamTransitions)
+	state, err := b.client.StreamState(ctx, subject.StreamTransitions)
 	if err != nil {
 		return nil, 0, err
 	}
 	exits = make(map[recordID]uint64)
 	removals := strings.TrimSuffix(subject.RemovalsAll, ">")
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: from}
-	err = b.sweep(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
+	cfg := jsclient.ConsumerConfig{StartSeq: from}
+	err = b.client.Read(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta jsclient.Metadata) error {
 		record := recordIDOf(m.Subject)
 		delete(exits, record)
-		cutoffs.holds.note(record, meta.seq)
-		collecting := next == 0 && time.Unix(0, meta.time).Before(cutoffs.blank)
+		cutoffs.holds.note(record, meta.Seq)
+		collecting := next == 0 && time.Unix(0, meta.Time).Before(cutoffs.blank)
 		finished := !collecting && len(exits) == 0
-		if meta.seq > state.Last || finished {
-			return errEnough
+		if meta.Seq > state.Last || finished {
+			return jsclient.ErrEnough
 		}
 		if collecting && !strings.HasPrefix(m.Subject, removals) && cutoffs.expired(m, record, meta) {
-			exits[record] = meta.seq
+			exits[record] = meta.Seq
 			if len(exits) == exitsMax {
-				next = meta.seq + 1
+				next = meta.Seq + 1
 			}
 		}
 		return nil
@@ -166,15 +167,15 @@ func (b *Bus) deleteRecords(ctx context.Context, exits map[recordID]uint64) erro
 		return nil
 	}
 	last := slices.Sorted(maps.Values(exits))
-	earlier, err := b.find(ctx, subject.StreamTransitions, consumerConfig{Deliver: deliverAll, Headers: true}, last[len(last)-1],
-		func(m *nats.Msg, meta metadata) bool { return meta.seq < exits[recordIDOf(m.Subject)] })
+	earlier, err := b.client.Find(ctx, subject.StreamTransitions, jsclient.ConsumerConfig{Headers: true}, last[len(last)-1],
+		func(m *nats.Msg, meta jsclient.Metadata) bool { return meta.Seq < exits[recordIDOf(m.Subject)] })
 	if err != nil {
 		return err
 	}
 	for _, seqs := range [][]uint64{earlier, last} {
 		err := removeEach(ctx, seqs, func(ctx context.Context, seq uint64) error {
 			return b.retry(ctx, b.cfg.Patience, "delete an expired transition", func() error {
-				return b.deleteMessage(ctx, subject.StreamTransitions, seq, false)
+				return b.client.DeleteMessage(ctx, subject.StreamTransitions, seq, false)
 			})
 		})
 		if err != nil {

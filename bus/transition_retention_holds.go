@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -40,11 +41,11 @@ func (b *Bus) readExitHolds(ctx context.Context) (*exitHolds, error) {
 	if h.consumers, err = b.Durables(ctx, subject.StreamTransitions); err != nil {
 		return nil, err
 	}
-	state, err := b.streamState(ctx, subject.StreamParked)
+	state, err := b.client.StreamState(ctx, subject.StreamParked)
 	if err != nil || state.Messages == 0 {
 		return h, err
 	}
-	err = b.readThrough(ctx, subject.StreamParked, state.Last, func(m *nats.Msg, _ metadata) error {
+	err = b.client.ScanTo(ctx, subject.StreamParked, state.Last, func(m *nats.Msg, _ jsclient.Metadata) error {
 		var advisory struct {
 			Seq uint64 `json:"stream_seq"`
 		}

@@ -22,7 +22,7 @@ func (s *cleaningSite) addRecord(audienceKey, key string, known bool) (subj stri
 		idField = "userId"
 	}
 	for _, kind := range []string{"entered", "exited"} {
-		reply, err := s.conn.compareAndSet(s.tb.Context(), &nats.Msg{Subject: subj, Data: fmt.Appendf(nil, `{"type":%q,"key":%q,%q:%[2]q}`, kind, key, idField)})
+		reply, err := s.conn.client.Appends.Store(s.tb.Context(), &nats.Msg{Subject: subj, Data: fmt.Appendf(nil, `{"type":%q,"key":%q,%q:%[2]q}`, kind, key, idField)})
 		check(s.tb, err)
 		if entry == 0 {
 			entry = reply.Seq
@@ -32,7 +32,7 @@ func (s *cleaningSite) addRecord(audienceKey, key string, known bool) (subj stri
 }
 
 func (s *cleaningSite) recordSubjects() []string {
-	subjects, err := s.conn.subjectsOf(s.tb.Context(), subject.StreamTransitions, ">")
+	subjects, err := s.conn.client.Subjects(s.tb.Context(), subject.StreamTransitions, ">")
 	check(s.tb, err)
 	return subjects
 }
@@ -54,7 +54,7 @@ func (s *cleaningSite) consume(name, filter string, n int, parked uint64) {
 		}
 	}
 	testutil.Eventually(s.tb, func() error {
-		state, err := s.conn.streamState(ctx, subject.StreamParked)
+		state, err := s.conn.client.StreamState(ctx, subject.StreamParked)
 		if err == nil && parked > 0 && state.Messages == 0 {
 			return fmt.Errorf("dead letters: got none, want that of %d", parked)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/jsclient"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -166,7 +167,7 @@ func (s *recordScheduler) takeTurns() {
 		if len(answers) == 0 {
 			return
 		}
-		awaitAnswers(answers, timeoutMin)
+		awaitAnswers(answers, jsclient.TimeoutMin)
 		took := time.Since(began)
 		if s.indexes.isFast(took) {
 			files = min(2*files, turnFilesMax)

@@ -43,7 +43,7 @@ func (b *Bus) runTrims() {
 func (b *Bus) trim(ctx context.Context, record string) error {
 	history, err := leader.History(ctx, b.nc, subject.StreamTransitions, record)
 	for i := 0; i < len(history)-gap.Kept && err == nil; i++ {
-		err = b.deleteMessage(ctx, subject.StreamTransitions, history[i].Seq, false)
+		err = b.client.DeleteMessage(ctx, subject.StreamTransitions, history[i].Seq, false)
 	}
 	return err
 }

@@ -48,6 +48,7 @@ func importCases() []breach {
 		{"the root package", "bus/a.go", `import _ "` + module + `"`, "points up or sideways"},
 		{"own package in a test", "bus/a_test.go", `import _ "` + module + `/bus"`, ""},
 		{"below bus", "bus/memory/a.go", `import _ "` + module + `/bus/subject"`, ""},
+		{"the client uses a state machine", "bus/internal/jsclient/a.go", `import _ "` + module + `/actors/partition"`, "points up or sideways"},
 		{"program uses SDK", "cmd/usher/a.go", `import _ "` + module + `"`, ""},
 		{"program uses tests", "cmd/usher/a.go", `import _ "` + module + `/e2e/audit"`, "is no test"},
 		{"SDK uses adapter", "a.go", `import _ "` + module + `/bus"`, "points up or sideways"},

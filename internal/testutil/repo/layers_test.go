@@ -46,6 +46,7 @@ func layers() [][]string {
 		{"internal/replay"},
 		{"actors/dryrun", "internal/campaign"},
 		{"actors/session", "actors/partition"},
+		{"bus/internal"},
 		{"internal/wire", "internal/broker", "internal/tracker"},
 		{"rules"},
 		{"internal/celfunc", "internal/model", "internal/repeats"},

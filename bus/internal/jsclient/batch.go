@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"bytes"
@@ -22,10 +22,10 @@ const (
 	batchCommit = ".2.$FI"
 )
 
-// storeBatch publishes two or more bodies on a subject, as one request. After an error, any number of them may
+// StoreBatch publishes two or more bodies on a subject, as one request. After an error, any number of them may
 // be stored, but none without all before it.
-func (c *Conn) storeBatch(l *limiter, subj string, bodies [][]byte, done func(error)) {
-	c.submit(l, queuedRequest{m: &nats.Msg{Subject: subj}, batch: bodies, done: func(response *nats.Msg, err error) {
+func (r *Requester) StoreBatch(subj string, bodies [][]byte, done func(error)) {
+	r.submit(queuedRequest{m: &nats.Msg{Subject: subj}, batch: bodies, done: func(response *nats.Msg, err error) {
 		if err == nil {
 			err = checkBatchReply(response.Data, len(bodies))
 		}
@@ -36,7 +36,7 @@ func (c *Conn) storeBatch(l *limiter, subj string, bodies [][]byte, done func(er
 // checkBatchReply returns an error unless a response acknowledges a whole batch.
 func checkBatchReply(data []byte, count int) error {
 	var r struct {
-		Error *apiError `json:"error"`
+		Error *APIError `json:"error"`
 		Count int       `json:"count"`
 	}
 	switch err := json.Unmarshal(data, &r); {

@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"context"
@@ -16,16 +16,22 @@ const (
 
 type backgroundKey struct{}
 
-// inBackground returns a context whose scans leave processors to live events.
-func inBackground(ctx context.Context) context.Context {
+// InBackground returns a context whose scans leave processors to live events.
+func InBackground(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)
 }
 
+// Yield makes background scans pause as long as they may after each batch, until resume is called.
+func (c *Client) Yield() (resume func()) {
+	c.yielding.Add(1)
+	return func() { c.yielding.Add(-1) }
+}
+
 // paced adds a pause after each batch of a background scan. It is long enough for a batch of each other such scan,
-// and half a batch more, up to pacedPauseMax. It is that long while a local copy yields to takeovers.
-func (c *Conn) paced(each func(*nats.Msg, metadata) error) func(*nats.Msg, metadata) error {
+// and half a batch more, up to pacedPauseMax. It is that long during a [Client.Yield].
+func (c *Client) paced(each func(*nats.Msg, Metadata) error) func(*nats.Msg, Metadata) error {
 	began := time.Now()
-	return func(m *nats.Msg, meta metadata) error {
+	return func(m *nats.Msg, meta Metadata) error {
 		if meta.delivery%pacedBatch == 0 {
 			took, others := time.Since(began), c.pacedScans.Load()-1
 			pause := took*time.Duration(others) + took/2

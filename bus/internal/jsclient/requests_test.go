@@ -1,46 +1,26 @@
-package bus
+package jsclient
 
 import (
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// newServerConn starts a server and connects to it.
-func newServerConn(t *testing.T) (*embedded.Server, *Conn) {
-	s, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Shutdown(); err != nil {
-			t.Error(err)
-		}
-	})
-	c, err := Connect(t.Context(), Config{InProcess: s.InProcess()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return s, c
-}
-
-// withResponder returns a connection with a responder. It answers "question" at once, requests that begin
+// withResponder returns a client with a responder. It answers "question" at once, requests that begin
 // with "slow" after the adaptive timeout, and those that begin with "twice" on their second attempt.
-func withResponder(t *testing.T) *Conn {
-	_, c := newServerConn(t)
+func withResponder(t *testing.T) *Client {
+	_, c := newServerClient(t)
 	sent := make(map[string]bool)
 	answer := func(m *nats.Msg) {
 		takes := time.Duration(0)
 		how := string(m.Data)
 		switch {
 		case strings.HasPrefix(how, "slow"):
-			takes = timeoutMin + 5*sweepEvery
+			takes = TimeoutMin + 5*sweepEvery
 		case strings.HasPrefix(how, "twice") && !sent[how]:
 			sent[how] = true
 			return
@@ -51,15 +31,15 @@ func withResponder(t *testing.T) *Conn {
 		t.Fatal(err)
 	}
 	for range 20 {
-		if err := question(t, c, &c.limiters.api, "quick"); err != nil {
+		if err := question(t, c.API, "quick"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return c
 }
 
-func question(t *testing.T, c *Conn, g *limiter, how string) error {
-	_, err := c.requestWait(t.Context(), g, &nats.Msg{Subject: "question", Data: []byte(how)})
+func question(t *testing.T, g *Requester, how string) error {
+	_, err := g.Request(t.Context(), &nats.Msg{Subject: "question", Data: []byte(how)})
 	return err
 }
 
@@ -73,7 +53,7 @@ func TestLongRequest(t *testing.T) {
 		return c.req.timeout.Current()
 	}
 	before := patience()
-	if err := question(t, c, &c.limiters.long, "slow"); err != nil {
+	if err := question(t, c.long, "slow"); err != nil {
 		t.Errorf("a long request: %v", err)
 	}
 	if after := patience(); after != before {
@@ -86,11 +66,11 @@ func TestLongRequest(t *testing.T) {
 func TestLargeRecord(t *testing.T) {
 	t.Parallel()
 	c := withResponder(t)
-	for name, g := range map[string]*limiter{"direct": &c.limiters.direct, "records": &c.limiters.records, "parts": &c.limiters.parts} {
+	for name, g := range map[string]*Requester{"direct": c.Direct, "records": c.Records, "parts": c.Parts} {
 		for _, how := range []string{"slow", "twice"} {
 			t.Run(how+" "+name, func(t *testing.T) {
 				t.Parallel()
-				if err := question(t, c, g, how+" "+name); err != nil {
+				if err := question(t, g, how+" "+name); err != nil {
 					t.Error(err)
 				}
 			})
@@ -105,7 +85,7 @@ func TestQueuedRequestsDoNotTimeOut(t *testing.T) {
 	const queued, lost, timeout = 20, 10, time.Second
 	for name, terms := range map[string]requestPolicy{"write": {}, "repeated read": {limit: time.Hour, resend: true}} {
 		now := time.Now()
-		r := &requests{calls: map[uint64]*call{}, timeout: adaptiveTimeout{limit: timeout}}
+		r := &requests{calls: map[uint64]*call{}, timeout: AdaptiveTimeout{limit: timeout}}
 		for id := uint64(1); id <= queued; id++ {
 			deadline := now.Add(max(terms.limit, timeout))
 			r.calls[id] = &call{m: new(nats.Msg), policy: terms, sent: now, since: now, pause: timeout, deadline: deadline, failure: errTimeout}
@@ -153,7 +133,7 @@ func TestResponseToAResendPostponesOnlyLaterRequests(t *testing.T) {
 
 func TestLostRecordReadIsResentSoonAfterAnElection(t *testing.T) {
 	t.Parallel()
-	policy := newLimiters(5 * time.Second).records.policy
+	policy := newClient(nil, nil, 5*time.Second).Records.policy
 	cut := time.Now()
 	r := &requests{calls: map[uint64]*call{}}
 	elections := map[uint64]time.Duration{1: 9 * time.Second, 2: 17 * time.Second}
@@ -161,7 +141,7 @@ func TestLostRecordReadIsResentSoonAfterAnElection(t *testing.T) {
 	for id := range elections {
 		m := new(nats.Msg)
 		ids[m] = id
-		r.calls[id] = &call{m: m, policy: policy, since: cut, pause: timeoutMin, deadline: cut.Add(policy.limit)}
+		r.calls[id] = &call{m: m, policy: policy, since: cut, pause: TimeoutMin, deadline: cut.Add(policy.limit)}
 	}
 	for passed := time.Duration(0); len(r.calls) > 0; passed += sweepEvery {
 		late, resent := r.expired(cut.Add(passed))
@@ -184,21 +164,21 @@ func TestLostRecordReadIsResentSoonAfterAnElection(t *testing.T) {
 func TestPatience(t *testing.T) {
 	t.Parallel()
 	start := time.Now()
-	p := adaptiveTimeout{limit: 5 * time.Second}
+	p := AdaptiveTimeout{limit: 5 * time.Second}
 	if got := p.Current(); got != 5*time.Second {
 		t.Errorf("before any answer %v, want the most", got)
 	}
 	for range 100 {
 		p.Answered(time.Millisecond)
 	}
-	if got := p.Current(); got != timeoutMin {
-		t.Errorf("after quick answers %v, want %v", got, timeoutMin)
+	if got := p.Current(); got != TimeoutMin {
+		t.Errorf("after quick answers %v, want %v", got, TimeoutMin)
 	}
 	sent := start.Add(-time.Second)
 	p.Missed(start)
 	p.Missed(sent) // sent before the first timed out
-	if got := p.Current(); got != 2*timeoutMin {
-		t.Errorf("after one miss %v, want %v", got, 2*timeoutMin)
+	if got := p.Current(); got != 2*TimeoutMin {
+		t.Errorf("after one miss %v, want %v", got, 2*TimeoutMin)
 	}
 	p.Missed(time.Now().Add(time.Second))
 	p.Missed(time.Now().Add(2 * time.Second))
@@ -206,8 +186,8 @@ func TestPatience(t *testing.T) {
 		t.Errorf("after three misses %v, want the most", got)
 	}
 	p.Answered(time.Millisecond)
-	if got := p.Current(); got != timeoutMin {
-		t.Errorf("answered again %v, want %v", got, timeoutMin)
+	if got := p.Current(); got != TimeoutMin {
+		t.Errorf("answered again %v, want %v", got, TimeoutMin)
 	}
 	for range 100 {
 		p.Answered(800 * time.Millisecond)
@@ -224,15 +204,15 @@ func TestPatience(t *testing.T) {
 // A lagging replica could omit a subject that an erasure must purge.
 func TestSubjectsNeedALeader(t *testing.T) {
 	t.Parallel()
-	s, c := newServerConn(t)
+	s, c := newServerClient(t)
 	for stream, leader := range map[string]string{"LED": "n1", "LEADERLESS": ""} {
-		check(t, s.InProcess().(*server.Server).GlobalAccount().AddMapping(apiStreamInfo+stream, stream))
+		testutil.Must(t, s.GlobalAccount().AddMapping(apiStreamInfo+stream, stream))
 		_, err := c.nc.Subscribe(stream, func(m *nats.Msg) {
 			_ = m.Respond([]byte(`{"total":1,"cluster":{"leader":"` + leader + `"},"state":{"subjects":{"t.vip.ann":1}}}`)) // the requester notices a failure
 		})
-		check(t, err)
-		got, err := c.subjectsOf(t.Context(), stream, "t.*.ann")
-		if leader == "" && (err == nil || !Passes(err)) || leader != "" && (err != nil || len(got) != 1) {
+		testutil.Must(t, err)
+		got, err := c.Subjects(t.Context(), stream, "t.*.ann")
+		if leader == "" && (err == nil || !IsTransient(err)) || leader != "" && (err != nil || len(got) != 1) {
 			t.Errorf("%s: got %v, %v", stream, got, err)
 		}
 	}
@@ -252,10 +232,10 @@ func TestBlockingReadSurvivesALostResponse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m, err := c.getMessageWait(t.Context(), stream, getQuery{Seq: 7}); err != nil || m.Seq != 7 {
+	if m, err := c.Get(t.Context(), stream, Query{Seq: 7}); err != nil || m.Seq != 7 {
 		t.Errorf("message: got %v, %v; want sequence 7", m, err)
 	}
-	if state, err := c.streamState(t.Context(), stream); err != nil || state.Last != 7 {
+	if state, err := c.StreamState(t.Context(), stream); err != nil || state.Last != 7 {
 		t.Errorf("state: got %v, %v; want last sequence 7", state, err)
 	}
 }

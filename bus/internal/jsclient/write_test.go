@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"encoding/json"
@@ -22,9 +22,9 @@ func TestAcknowledgementsAreReadAsJSON(t *testing.T) {
 		if _, ok := parsePlainAck([]byte(ack)); ok != plain {
 			t.Errorf("%s: plain is %t, want %t", ack, ok, plain)
 		}
-		var want pubReply
+		var want Ack
 		wantErr := json.Unmarshal([]byte(ack), &want)
-		if got, err := readPubReply([]byte(ack)); (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(got, want) {
+		if got, err := ParseAck([]byte(ack)); (err != nil) != (wantErr != nil) || err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, %v, want %+v, %v", ack, got, err, want, wantErr)
 		}
 	}

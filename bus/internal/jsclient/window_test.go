@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"fmt"
@@ -20,10 +20,10 @@ func TestWindowPerRoundTrip(t *testing.T) {
 		err      error
 		want     []int
 	}{
-		"timeouts halve it":          {timeoutMin, nil, errTimeout, []int{256, 128, windowMin, windowMin}},
+		"timeouts halve it":          {TimeoutMin, nil, errTimeout, []int{256, 128, windowMin, windowMin}},
 		"a full queue halves it":     {time.Millisecond, full, nil, []int{256, 128}},
 		"timely responses double it": {timelyMax, ack, nil, []int{1024, 2048, transitionsMax, transitionsMax}},
-		"slow responses add little":  {timeoutMin, ack, nil, []int{544, 578}},
+		"slow responses add little":  {TimeoutMin, ack, nil, []int{544, 578}},
 		"a missing leader leaves it": {time.Millisecond, nil, nats.ErrNoResponders, []int{512}},
 		"a disconnect leaves it":     {time.Millisecond, nil, nats.ErrDisconnected, []int{512}},
 	} {
@@ -58,16 +58,16 @@ func TestUnusedWindowReturnsToItsStart(t *testing.T) {
 
 func TestSilentServerGetsFewerTransitions(t *testing.T) {
 	t.Parallel()
-	_, c := newServerConn(t)
+	_, c := newServerClient(t)
 	c.req.stop() // the test decides when requests time out
 	c.req.stop = func() {}
 	_, err := c.nc.Subscribe("silent", func(*nats.Msg) {})
 	testutil.Must(t, err)
-	l := &c.limiters.transitions
+	l := &c.Transitions.limiter
 	var pending sync.WaitGroup
 	for range 4 * windowStart {
 		pending.Add(1)
-		c.request(l, &nats.Msg{Subject: "silent"}, func(*nats.Msg, error) { pending.Done() })
+		c.Transitions.Send(&nats.Msg{Subject: "silent"}, func(*nats.Msg, error) { pending.Done() })
 	}
 	inFlight := func() int {
 		c.req.mu.Lock()

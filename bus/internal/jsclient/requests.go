@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"cmp"
@@ -27,7 +27,7 @@ type requests struct {
 	mu      sync.Mutex
 	next    uint64
 	calls   map[uint64]*call
-	timeout adaptiveTimeout
+	timeout AdaptiveTimeout
 	oldest  uint64 // lowest position answered since the last sweep; 0 if none
 }
 
@@ -64,7 +64,7 @@ const sweepEvery = 100 * time.Millisecond
 func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 	r := &requests{
 		nc: nc, prefix: nc.NewInbox() + ".", calls: make(map[uint64]*call),
-		timeout: adaptiveTimeout{limit: timeout},
+		timeout: AdaptiveTimeout{limit: timeout},
 	}
 	sub, err := nc.Subscribe(r.prefix+">", r.received)
 	if err != nil {
@@ -234,12 +234,12 @@ func (c *call) postpone(now time.Time) {
 	}
 }
 
-// adaptiveTimeout derives a request timeout from measured round trips, as RFC 6298 does for TCP: the mean
+// AdaptiveTimeout derives a request timeout from measured round trips, as RFC 6298 does for TCP: the mean
 // plus four mean deviations, within bounds, and doubled after each timeout.
 //
 // A stream that changes its leader silently drops the requests in flight. A fixed timeout would have to suit
 // a busy server, and so would detect that far too late.
-type adaptiveTimeout struct {
+type AdaptiveTimeout struct {
 	limit     time.Duration
 	mean      time.Duration // 0 until the first response
 	deviation time.Duration
@@ -247,20 +247,23 @@ type adaptiveTimeout struct {
 	doubled   time.Time // time of the last doubling
 }
 
-// timeoutMin is far above the response time of an idle server.
-const timeoutMin = time.Second
+// NewAdaptiveTimeout returns a timeout that starts at limit and never exceeds it. It is not safe for concurrent use.
+func NewAdaptiveTimeout(limit time.Duration) *AdaptiveTimeout { return &AdaptiveTimeout{limit: limit} }
+
+// TimeoutMin is the shortest adaptive timeout. It is far above the response time of an idle server.
+const TimeoutMin = time.Second
 
 // Current returns the timeout for a request that is sent now.
-func (p *adaptiveTimeout) Current() time.Duration {
+func (p *AdaptiveTimeout) Current() time.Duration {
 	if p.mean == 0 {
 		return p.limit
 	}
-	wait := max(p.mean+4*p.deviation, timeoutMin) << p.doublings
+	wait := max(p.mean+4*p.deviation, TimeoutMin) << p.doublings
 	return min(wait, p.limit)
 }
 
 // Answered records a round trip.
-func (p *adaptiveTimeout) Answered(took time.Duration) {
+func (p *AdaptiveTimeout) Answered(took time.Duration) {
 	p.doublings = 0
 	if p.mean == 0 {
 		p.mean, p.deviation = max(took, 1), took/2
@@ -272,7 +275,7 @@ func (p *adaptiveTimeout) Answered(took time.Duration) {
 
 // Missed records the timeout of a request that was sent at the given time. Of requests that were in flight
 // together, only the first doubles the timeout.
-func (p *adaptiveTimeout) Missed(sent time.Time) {
+func (p *AdaptiveTimeout) Missed(sent time.Time) {
 	const doublingsMax = 8
 	if sent.After(p.doubled) && p.doublings < doublingsMax {
 		p.doublings++

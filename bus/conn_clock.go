@@ -33,11 +33,8 @@ func (c *Conn) KeepTime(ctx context.Context) {
 func (c *Conn) ReadClock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clockMax)
 	defer cancel()
-	var response struct {
-		At time.Time `json:"ts"`
-	}
 	sent := time.Now()
-	err := c.call(ctx, &c.limiters.api, apiStreamInfo+subject.StreamTransitions, nil, &response)
+	response, err := c.client.StreamInfo(ctx, subject.StreamTransitions)
 	if err != nil || response.At.IsZero() {
 		return
 	}

@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ const (
 	// windowStart is the size with which a burst begins. A timeout would come too late to limit the first round trip.
 	windowStart = 256
 	// timelyMax is the longest round trip that is still well below the shortest timeout after the window has doubled.
-	timelyMax = timeoutMin / 4
+	timelyMax = TimeoutMin / 4
 	// slowPerSlot is how many slower responses add one slot. A distant server is slow without being overloaded.
 	slowPerSlot = 16
 )

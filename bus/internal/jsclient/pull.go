@@ -1,4 +1,4 @@
-package bus
+package jsclient
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// pullMax is the batch size of a pull request. The next request is sent when half of the messages have
+	// PullMax is the batch size of a pull request. The next request is sent when half of the messages have
 	// arrived.
-	pullMax = 1000
+	PullMax = 1000
 	// pullBytesMax bounds the bytes that all pulls of a connection request at a time. Twice that may be in
 	// flight, and the server closes a connection with more than 64 MB pending.
 	pullBytesMax = 16 << 20
@@ -37,50 +37,74 @@ var (
 	errOutOfOrder   = errors.New("the consumer skipped a message")
 )
 
-// consumerConfig is an ephemeral consumer without acknowledgements.
-type consumerConfig struct {
-	Deliver  string     `json:"deliver_policy"`
-	StartSeq uint64     `json:"opt_start_seq,omitempty"`
-	Start    *time.Time `json:"opt_start_time,omitempty"`
-	Filters  []string   `json:"filter_subjects,omitempty"`
-	Headers  bool       `json:"headers_only,omitempty"`
+// ConsumerConfig describes an ephemeral consumer without acknowledgements. The zero value delivers the whole stream.
+type ConsumerConfig struct {
+	// At most one of StartSeq and Start is set.
+	StartSeq uint64     // the first sequence to deliver
+	Start    *time.Time // the earliest timestamp to deliver
+	Filters  []string   // subjects
+	Headers  bool       // omit the data
 
-	Long bool `json:"-"` // the server must examine many subjects to create the consumer
-	Want int  `json:"-"` // if set, the batch size; the next batch is requested only when one is complete
-
-	limiter *limiter // for the consumer's API requests; nil for the shared one
+	Long bool       // the server must examine many subjects to create the consumer
+	Want int        // if set, the batch size; the next batch is requested only when one is complete
+	Via  *Requester // for the consumer's API requests; nil for the client's own
 }
 
-// The deliver policies used.
-const (
-	deliverAll   = "all"
-	deliverFrom  = "by_start_sequence"
-	deliverAfter = "by_start_time"
-)
+// serverConsumer is a consumer's configuration in JetStream's API.
+type serverConsumer struct {
+	Deliver  string        `json:"deliver_policy"`
+	StartSeq uint64        `json:"opt_start_seq,omitempty"`
+	Start    *time.Time    `json:"opt_start_time,omitempty"`
+	Filters  []string      `json:"filter_subjects,omitempty"`
+	Headers  bool          `json:"headers_only,omitempty"`
+	Name     string        `json:"name"`
+	Ack      string        `json:"ack_policy"`
+	Replay   string        `json:"replay_policy"`
+	Inactive time.Duration `json:"inactive_threshold"`
+	Memory   bool          `json:"mem_storage"`
+	Replicas int           `json:"num_replicas"`
+}
 
-// metadata is JetStream's metadata of a delivered message.
-type metadata struct {
-	seq      uint64 // in the stream
+// onServer returns the configuration that creates the consumer under a name.
+func (cfg *ConsumerConfig) onServer(name string) serverConsumer {
+	policy := "all"
+	switch {
+	case cfg.StartSeq > 0:
+		policy = "by_start_sequence"
+	case cfg.Start != nil:
+		policy = "by_start_time"
+	}
+	return serverConsumer{
+		Deliver: policy, StartSeq: cfg.StartSeq, Start: cfg.Start, Filters: cfg.Filters, Headers: cfg.Headers,
+		Name: name, Ack: "none", Replay: "instant", Inactive: abandonedAfter, Memory: true, Replicas: 1,
+	}
+}
+
+// Metadata is JetStream's metadata of a delivered message.
+type Metadata struct {
+	Seq     uint64 // in the stream
+	Time    int64  // Unix nanoseconds
+	Pending uint64 // how many more the consumer has
+
 	delivery uint64 // counted by the consumer, from 1 without a gap
-	time     int64  // Unix nanoseconds
-	pending  uint64 // how many more the consumer has
 }
 
-// pull is an ephemeral consumer with its pull requests. It fails, once, when the consumer becomes unreliable;
+// Pull is an ephemeral consumer with its pull requests. It fails, once, when the consumer becomes unreliable;
 // its owner then creates another.
-type pull struct {
-	conn    *Conn
-	stream  string
-	name    string
-	start   uint64 // the sequence that the consumer starts at
-	pending uint64 // its backlog when it was created
-	inbox   string
-	sub     *nats.Subscription
+type Pull struct {
+	Start   uint64 // the sequence that the consumer starts at
+	Pending uint64 // its backlog when it was created
+
+	client *Client
+	stream string
+	name   string
+	inbox  string
+	sub    *nats.Subscription
 	// lost ends, with the reason, when fail is called, which may happen at any time.
 	lost context.Context
 	fail context.CancelCauseFunc
 
-	each     func(*nats.Msg, metadata)
+	each     func(*nats.Msg, Metadata)
 	delivery sync.Mutex // held while a message is delivered
 	dead     bool       // under delivery: nothing is delivered any more
 	last     uint64     // under delivery: delivery number of the last message
@@ -95,26 +119,18 @@ type pull struct {
 	lastHeard  atomic.Int64 // Unix nanoseconds
 }
 
-// newPull creates the consumer. Once fill is called, its messages are delivered on the subscription's
-// goroutine.
-func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, paused *atomic.Bool, each func(*nats.Msg, metadata)) (*pull, error) {
-	p := &pull{
-		conn: c, stream: stream, name: "usher-" + nuid.Next(), inbox: c.nc.NewInbox(),
-		paused: paused, each: each, batch: pullMax, refillAt: pullMax / 2,
+// NewPull creates the consumer. Once [Pull.Fill] is called, its messages are passed to each on the subscription's
+// goroutine. No more are requested while paused is set.
+func (c *Client) NewPull(ctx context.Context, stream string, cfg ConsumerConfig, paused *atomic.Bool, each func(*nats.Msg, Metadata)) (*Pull, error) {
+	p := &Pull{
+		client: c, stream: stream, name: "usher-" + nuid.Next(), inbox: c.nc.NewInbox(),
+		paused: paused, each: each, batch: PullMax, refillAt: PullMax / 2,
 	}
 	p.lost, p.fail = context.WithCancelCause(context.Background())
 	if cfg.Want > 0 {
 		p.batch, p.refillAt = cfg.Want, 0
 	}
-	body := map[string]any{"stream_name": stream, "action": "create", "config": struct {
-		consumerConfig
-		Name     string        `json:"name"`
-		Ack      string        `json:"ack_policy"`
-		Replay   string        `json:"replay_policy"`
-		Inactive time.Duration `json:"inactive_threshold"`
-		Memory   bool          `json:"mem_storage"`
-		Replicas int           `json:"num_replicas"`
-	}{cfg, p.name, "none", "instant", abandonedAfter, true, 1}}
+	body := map[string]any{"stream_name": stream, "action": "create", "config": cfg.onServer(p.name)}
 	var r struct {
 		Delivered struct {
 			Stream uint64 `json:"stream_seq"`
@@ -126,39 +142,39 @@ func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, p
 		return nil, fmt.Errorf("consumer of %s: %w", stream, err)
 	}
 	err = p.sub.SetPendingLimits(-1, -1) // the pull requests bound the backlog
-	gate := &c.limiters.api
+	via := c.API
 	switch {
 	case cfg.Long:
-		gate = &c.limiters.long
-	case cfg.limiter != nil:
-		gate, p.quiet = cfg.limiter, cfg.limiter.policy.limit
+		via = c.long
+	case cfg.Via != nil:
+		via, p.quiet = cfg.Via, cfg.Via.policy.limit
 	}
 	if err == nil {
-		err = c.call(ctx, gate, apiConsumerCreate+stream+"."+p.name, body, &r)
+		err = via.Call(ctx, APIConsumerCreate+stream+"."+p.name, body, &r)
 	}
 	if err != nil {
 		_ = p.sub.Unsubscribe() // fails only when the connection is closed
 		return nil, fmt.Errorf("consumer of %s: %w", stream, err)
 	}
-	p.start, p.pending = r.Delivered.Stream+1, r.Pending
+	p.Start, p.Pending = r.Delivered.Stream+1, r.Pending
 	c.track(p)
 	return p, nil
 }
 
-// stop ends the pull. When it returns, no delivery is in progress and none will follow.
-func (p *pull) stop() {
+// Stop ends the pull. When it returns, no delivery is in progress and none will follow.
+func (p *Pull) Stop() {
 	p.delivery.Lock()
 	p.dead = true
 	p.delivery.Unlock()
-	p.conn.untrack(p)
+	p.client.untrack(p)
 	_ = p.sub.Unsubscribe() // fails only when the connection is closed
 	// No need to wait: the server removes abandoned consumers.
-	_ = p.conn.nc.Publish(apiConsumerDelete+p.stream+"."+p.name, nil)
+	_ = p.client.nc.Publish(APIConsumerDelete+p.stream+"."+p.name, nil)
 }
 
 // checkSilence fails the pull if its consumer has missed its heartbeats. It is called periodically. It does
 // nothing during a delivery, such as one blocked on a full mailbox, because heartbeats are not read then.
-func (p *pull) checkSilence(now time.Time) {
+func (p *Pull) checkSilence(now time.Time) {
 	if !p.delivery.TryLock() {
 		return
 	}
@@ -171,8 +187,8 @@ func (p *pull) checkSilence(now time.Time) {
 	}
 }
 
-// wait returns why the pull failed, or nil when ctx ends.
-func (p *pull) wait(ctx context.Context) error {
+// Wait returns why the pull failed, or nil when ctx ends.
+func (p *Pull) Wait(ctx context.Context) error {
 	t := time.NewTicker(heartbeat)
 	defer t.Stop()
 	for {
@@ -187,30 +203,36 @@ func (p *pull) wait(ctx context.Context) error {
 	}
 }
 
-// fill requests more messages once few enough are outstanding.
-func (p *pull) fill() {
+// Fill requests more messages once few enough are outstanding.
+func (p *Pull) Fill() {
 	p.requesting.Lock()
 	defer p.requesting.Unlock()
 	if p.paused.Load() || p.open > p.refillAt {
 		return
 	}
-	n, size := p.batch-p.open, p.conn.pullShare()
+	n, size := p.batch-p.open, p.client.pullShare()
 	if p.large {
-		n, size = 1, 2*p.conn.nc.MaxPayload()
+		n, size = 1, 2*p.client.nc.MaxPayload()
 		p.large = false
 	}
 	if p.open == 0 {
 		p.lastHeard.Store(time.Now().UnixNano()) // silence counts from here
 	}
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, n, size, pullExpires, heartbeat)
-	if err := p.conn.nc.PublishRequest(apiConsumerNext+p.stream+"."+p.name, p.inbox, body); err != nil {
+	if err := p.client.nc.PublishRequest(apiConsumerNext+p.stream+"."+p.name, p.inbox, body); err != nil {
 		p.fail(err)
 		return
 	}
 	p.open += n
 }
 
-func (p *pull) received(m *nats.Msg) {
+// Queued returns the number of messages that the connection has received and not yet delivered.
+func (p *Pull) Queued() int {
+	n, _, _ := p.sub.Pending() // negative if the subscription has ended
+	return max(n, 0)
+}
+
+func (p *Pull) received(m *nats.Msg) {
 	if m.Subject == p.inbox {
 		p.lastHeard.Store(time.Now().UnixNano())
 		p.status(m)
@@ -237,18 +259,18 @@ func (p *pull) received(m *nats.Msg) {
 }
 
 // arrived counts messages as no longer outstanding, and requests more.
-func (p *pull) arrived(n int) {
+func (p *Pull) arrived(n int) {
 	p.requesting.Lock()
 	p.open = max(p.open-n, 0)
 	more := p.open <= p.refillAt
 	p.requesting.Unlock()
 	if more {
-		p.fill()
+		p.Fill()
 	}
 }
 
 // status handles a status message about the pull requests.
-func (p *pull) status(m *nats.Msg) {
+func (p *Pull) status(m *nats.Msg) {
 	code, what := m.Header.Get("Status"), m.Header.Get("Description")
 	switch {
 	case code == "100":
@@ -271,7 +293,7 @@ func (p *pull) status(m *nats.Msg) {
 
 // checkHeartbeat fails the pull if the consumer has sent more messages than have arrived, as after a route
 // between two servers was briefly down. Otherwise only the stream's next message would reveal the gap.
-func (p *pull) checkHeartbeat(m *nats.Msg) {
+func (p *Pull) checkHeartbeat(m *nats.Msg) {
 	sent, err := strconv.ParseUint(m.Header.Get("Nats-Last-Consumer"), 10, 64)
 	p.delivery.Lock()
 	defer p.delivery.Unlock()
@@ -303,7 +325,7 @@ func endsRequest(what string) bool {
 //
 //	$JS.ACK.<stream>.<consumer>.<delivered>.<seq>.<delivery>.<time>.<pending>
 //	$JS.ACK.<domain>.<account>.<stream>.<consumer>.<delivered>.<seq>.<delivery>.<time>.<pending>...
-func parseMetadata(reply string) (metadata, bool) {
+func parseMetadata(reply string) (Metadata, bool) {
 	const short, long = 9, 11
 	var tokens [long + 1]string
 	n := 0
@@ -314,13 +336,32 @@ func parseMetadata(reply string) (metadata, bool) {
 	if n >= long {
 		from = 7
 	} else if n != short {
-		return metadata{}, false
+		return Metadata{}, false
 	}
-	var m metadata
+	var m Metadata
 	var errs [4]error
-	m.seq, errs[0] = strconv.ParseUint(tokens[from], 10, 64)
+	m.Seq, errs[0] = strconv.ParseUint(tokens[from], 10, 64)
 	m.delivery, errs[1] = strconv.ParseUint(tokens[from+1], 10, 64)
-	m.time, errs[2] = strconv.ParseInt(tokens[from+2], 10, 64)
-	m.pending, errs[3] = strconv.ParseUint(tokens[from+3], 10, 64)
+	m.Time, errs[2] = strconv.ParseInt(tokens[from+2], 10, 64)
+	m.Pending, errs[3] = strconv.ParseUint(tokens[from+3], 10, 64)
 	return m, tokens[0] == "$JS" && tokens[1] == "ACK" && errors.Join(errs[:]...) == nil
+}
+
+func (c *Client) track(p *Pull) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pulls[p] = struct{}{}
+}
+
+// pullShare returns how many bytes one pull may request at a time.
+func (c *Client) pullShare() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return int64(pullBytesMax / max(1, len(c.pulls)))
+}
+
+func (c *Client) untrack(p *Pull) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.pulls, p)
 }

@@ -85,7 +85,7 @@ func (d *Definitions) joinLoad(ctx context.Context, r *manifestRecord) (Manifest
 // edit. If the load changes nothing, StoreLoad returns the model's present version. It needs a node's permissions,
 // and does not wait for the nodes.
 //
-// The error wraps [model.ErrReplaced] or [model.ErrLimit] if the model keeps its rows for that reason.
+// The error wraps [model.ErrReplaced], [model.ErrOvertaken] or [model.ErrLimit] if the model keeps its rows for that reason.
 func (d *Definitions) StoreLoad(ctx context.Context, load model.Load) (revision uint64, err error) {
 	newest, err := d.Manifest(ctx)
 	if err != nil {
@@ -109,7 +109,8 @@ func (d *Definitions) StoreLoad(ctx context.Context, load model.Load) (revision 
 	}
 	d.conn.tables.add(rows, table.With(changes)) // so that this node need not download them
 	revision, err = d.publishLoad(ctx, &load, rows)
-	if errors.Is(err, model.ErrReplaced) || errors.Is(err, model.ErrLimit) { // after other errors, a revision may name the rows
+	refused := errors.Is(err, model.ErrReplaced) || errors.Is(err, model.ErrOvertaken) || errors.Is(err, model.ErrLimit)
+	if refused { // after other errors, a revision may name the rows
 		_ = d.purgeRows(ctx, rows) // otherwise a cleaning does
 	}
 	return revision, err
@@ -123,6 +124,9 @@ func planLoad(m *Manifest, load *model.Load) (before, after model.Stored, err er
 	}
 	if before.Version != load.Replaces {
 		return before, after, fmt.Errorf("%w: %s has version %d, not %d", model.ErrReplaced, load.Model, before.Version, load.Replaces)
+	}
+	if load.Follows > 0 && m.Revision != load.Follows {
+		return before, after, fmt.Errorf("%w: the newest revision is %d, not %d", model.ErrOvertaken, m.Revision, load.Follows)
 	}
 	columns := slices.Concat(before.Columns, load.Columns)
 	slices.Sort(columns)
@@ -233,7 +237,7 @@ func errVersionsFull(needed, limit int64, mostChanged string) error {
 }
 
 // publishLoad stores the revision of a load whose rows are stored. It starts over after a concurrent revision, unless
-// that has replaced the model's version.
+// [planLoad] then refuses the load.
 func (d *Definitions) publishLoad(ctx context.Context, load *model.Load, rows storedLoad) (uint64, error) {
 	for range applyAttemptsMax {
 		head, err := d.headForChange(ctx, nil)

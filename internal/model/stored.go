@@ -12,6 +12,8 @@ const ColumnsMax = 1000
 var (
 	// ErrReplaced says that a load was dropped, because the version that it should replace is no longer the newest.
 	ErrReplaced = errors.New("the model changed while its source was read")
+	// ErrOvertaken says that a load was dropped, because a revision was stored after the one that it should follow.
+	ErrOvertaken = errors.New("the definitions changed while the load was stored")
 	// ErrLimit says that a load was refused for its size. The model keeps its rows.
 	ErrLimit = errors.New("the load exceeds a limit of models")
 )
@@ -36,7 +38,9 @@ type Load struct {
 	Model string
 	// Replaces is the model's [Stored.Version] from before the source was read.
 	Replaces uint64
-	Table    *Table
+	// Follows, unless it is 0, is the revision that must still be the newest.
+	Follows uint64
+	Table   *Table
 	// Columns are those that the source has, also if all their cells are null.
 	Columns []string
 	// News lets the load's transitions fire triggers. A load that brings a new column is never news.

@@ -291,7 +291,7 @@ func countChanges(from, to *model.Table, out *syncs.Run) {
 
 // storeLoad stores one load in its turn, and returns once it is complete.
 func (r *modelRun) storeLoad(ctx context.Context, table *model.Table, news bool, out *syncs.Run) error {
-	return newTurn(r.conn, r.job).run(ctx, func() (uint64, error) {
+	return newTurn(r.conn, r.job).run(ctx, func(follows uint64) (uint64, error) {
 		if news { // a trigger may have been applied during the wait
 			if err := r.hold(ctx, out); err != nil {
 				return 0, err
@@ -309,7 +309,7 @@ func (r *modelRun) storeLoad(ctx context.Context, table *model.Table, news bool,
 		if err := r.store.fence(ctx); err != nil {
 			return 0, err
 		}
-		load := model.Load{Model: r.spec.Model, Replaces: r.version, Table: table, Columns: r.found.Names, News: news}
+		load := model.Load{Model: r.spec.Model, Replaces: r.version, Follows: follows, Table: table, Columns: r.found.Names, News: news}
 		revision, err := r.conn.Definitions().StoreLoad(ctx, load)
 		if err == nil {
 			r.version = revision

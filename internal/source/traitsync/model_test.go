@@ -353,13 +353,37 @@ func TestLoadWaitsForEarlierRevisionsAndRestsAfterASweep(t *testing.T) {
 		t.Fatalf("after a brief sweep: got %t and %v, want the turn at once", taken, err)
 	}
 	long.swept = time.Hour
-	testutil.Must(t, long.run(t.Context(), func() (uint64, error) { return s.version(), nil }))
+	testutil.Must(t, long.run(t.Context(), func(uint64) (uint64, error) { return s.version(), nil }))
 	if taken, err := newTurn(s.Node.Conn(), job).take(t.Context()); taken || err != nil {
 		t.Errorf("after a long sweep: got %t and %v, want a rest", taken, err)
 	}
 	if got := restAfter(10 * time.Second); got != 39*time.Second {
 		t.Errorf("got a rest of %v after a sweep of 10s, want 39s", got)
 	}
+}
+
+// Behind a pending edit, a pause could make the logs skip the load, and its news would be lost.
+func TestLoadWaitsForAnEditThatOvertakesIt(t *testing.T) {
+	t.Parallel()
+	s := newModelShop(t, "p1")
+	s.loadByHand(productCount)
+	s.set(1, 2, "1")
+	s.export(productCount)
+	before, looks := s.version(), 0
+	_, err := s.runByHand(t.Context(), syncs.RunOptions{}, func(reached *syncs.Revisions) {
+		looks++
+		switch {
+		case looks == 1: // the run has read the newest revision, and is about to take the turn
+			s.Apply("{audience: late, when: {trait: wish, exists: true}}")
+		case looks <= 3:
+			reached.Complete = before
+			if s.version() != before {
+				t.Error("the load was stored before the edit was complete")
+			}
+		}
+	})
+	testutil.Must(t, err)
+	s.expectEntry("p1", usher.CauseTraits)
 }
 
 func TestRunAndPreviewNameMisreadColumns(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/model"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
@@ -45,6 +46,7 @@ type turn struct {
 	revisions func(context.Context) (syncs.Revisions, error)
 	log       *slog.Logger
 	token     string
+	complete  uint64        // the newest revision when the turn was taken
 	swept     time.Duration // how long the nodes were seen to sweep for this load
 }
 
@@ -52,8 +54,17 @@ func newTurn(conn *bus.Conn, job *syncs.Job) *turn {
 	return &turn{conn: conn, revisions: job.Revisions, log: job.Log, token: rand.Text()}
 }
 
-// run waits for the turn, calls store, and returns once the revision that it stored is complete.
-func (t *turn) run(ctx context.Context, store func() (revision uint64, err error)) error {
+// run waits for the turn, calls store with the revision that its load must follow, and returns once the revision that
+// it stored is complete. If an edit comes first, the load waits for that too.
+func (t *turn) run(ctx context.Context, store func(follows uint64) (revision uint64, err error)) error {
+	for {
+		if err := t.attempt(ctx, store); !errors.Is(err, model.ErrOvertaken) {
+			return err
+		}
+	}
+}
+
+func (t *turn) attempt(ctx context.Context, store func(follows uint64) (revision uint64, err error)) error {
 	if err := t.poll(ctx, t.take); err != nil {
 		return err
 	}
@@ -62,7 +73,7 @@ func (t *turn) run(ctx context.Context, store func() (revision uint64, err error
 		_ = t.keep(ctx, turnLease) // the next tick tries again
 	})
 	defer stopRenewing()
-	revision, err := store()
+	revision, err := store(t.complete)
 	if err != nil {
 		return err
 	}
@@ -117,6 +128,7 @@ func (t *turn) take(ctx context.Context) (bool, error) {
 	if err != nil || t.progress(ctx).Complete < newest.Revision {
 		return false, err
 	}
+	t.complete = newest.Revision
 	return true, t.write(ctx, record.Revision, turnLease)
 }
 

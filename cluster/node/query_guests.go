@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // `usher upload` sets a trait on each key of a list, and first asks which of those keys are known only as anonymous
@@ -22,13 +23,13 @@ func (s *services) guestsQuery() api.Query {
 		if len(r.Keys) > listdef.KeysMax {
 			return nil, fmt.Errorf("%w: %d keys, at most %d", errRequest, len(r.Keys), listdef.KeysMax)
 		}
-		isGuest := make([]bool, len(r.Keys))
+		guest := make([]bool, len(r.Keys))
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(checksMax)
 		for i, key := range r.Keys {
 			group.Go(func() error {
 				found, err := call[bool](ctx, s.routed(guestRoute()), &keyRequest{Key: key})
-				isGuest[i] = err == nil && *found
+				guest[i] = err == nil && *found
 				return err
 			})
 		}
@@ -37,7 +38,7 @@ func (s *services) guestsQuery() api.Query {
 		}
 		guests := new(listdef.Keys)
 		for i, key := range r.Keys {
-			if isGuest[i] {
+			if guest[i] {
 				guests.Keys = append(guests.Keys, key)
 			}
 		}
@@ -47,13 +48,35 @@ func (s *services) guestsQuery() api.Query {
 
 func guestRoute() ownerRoute {
 	return keyRoute("guest", requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
-		c, err := n.Contact(ctx, r.Key, 0, 0, session.ContactQuery{})
-		if err == nil && c.Progress == actors.PartitionBehind {
-			err = actors.ErrUnavailable
-		}
-		// When Ann has just signed in and still waits for her device's history, the progress is UserBehind and c has no
-		// ids. She is a user, so the response is false, and the upload need not wait for her merge. Any other key that
-		// is behind, such as one with a transition that is not stored yet, gets the same response.
-		return new(c.UserID == "" && (c.AnonymousID != "" || len(c.Links) > 0)), err
+		guest, err := isGuest(ctx, n, r.Key)
+		return &guest, err
 	})
+}
+
+// keyReader is the part of an [actors.Node] that reads a key's ids.
+type keyReader interface {
+	Contact(ctx context.Context, key membership.UserKey, seq uint64, now int64, q session.ContactQuery) (actors.Contact, error)
+	Inspect(ctx context.Context, key membership.UserKey) (*actors.Inspection, error)
+}
+
+// isGuest reports whether a key is known only as an anonymous ID.
+//
+// A contact has no ids while its key is behind: Ann has just signed in and waits for her device's history, or a
+// visitor's transition is not stored yet. Inspect costs more, but it waits for neither.
+func isGuest(ctx context.Context, n keyReader, key membership.UserKey) (bool, error) {
+	c, err := n.Contact(ctx, key, 0, 0, session.ContactQuery{})
+	if err != nil {
+		return false, err
+	}
+	switch c.Progress {
+	case actors.PartitionBehind:
+		return false, actors.ErrUnavailable
+	case actors.UserBehind:
+		in, err := n.Inspect(ctx, key)
+		if err != nil {
+			return false, err
+		}
+		c.Contact = session.Contact{UserID: in.UserID, AnonymousID: in.AnonymousID, Links: in.Links}
+	}
+	return c.UserID == "" && (c.AnonymousID != "" || len(c.Links) > 0), nil
 }

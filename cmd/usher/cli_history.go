@@ -44,7 +44,8 @@ func sayGaps(term *terminal, gaps []history.Condition) {
 		}
 		shown = append(shown, advice{note: !s.Admits, about: string(s.Key), text: text, remedy: strings.Join(s.Remedies, "\n  ")})
 	}
-	sayAdvice(term, shown)
+	byRemedy := groupAdvice(shown, func(a, b *advice) bool { return a.remedy == b.remedy })
+	sayAdvice(term, slices.Concat(byRemedy...))
 	if more := len(summaries) - len(shown); more > 0 {
 		term.say("%s with incomplete history: `usher doctor --all` lists them", count(more, "more definition"))
 	}

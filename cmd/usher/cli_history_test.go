@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/control/history"
 )
 
 const lapsedText = `audience: lapsed
@@ -60,5 +63,28 @@ func TestIncompleteHistoryIsShown(t *testing.T) {
 	draft := map[string]any{"audience": "quiet", "when": map[string]any{"event": "Order Completed", "count": 0, "within": "90d"}}
 	if got := sendJSON(t, in.http, "POST /console/check", "Usher-Token", page.Token, draft); !strings.Contains(got, `"admits":true`) {
 		t.Errorf("the console says %s", got)
+	}
+}
+
+func TestEachImportIsRecommendedOnce(t *testing.T) {
+	t.Parallel()
+	since := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
+	gaps := []history.Condition{
+		{Key: "a", Since: &since, Admits: true, ImportRemedy: "import events"},
+		{Key: "b", Since: &since, Admits: true, ImportRemedy: "import carts"},
+		{Key: "c", Since: &since, ImportRemedy: "import events"},
+		{Key: "d", Since: &since, ImportRemedy: "import carts"},
+	}
+	const want = `warning: a: has seen events only since 1 May 2026, so some members may not qualify
+note: c: has seen events only since 1 May 2026
+  import events
+warning: b: has seen events only since 1 May 2026, so some members may not qualify
+note: d: has seen events only since 1 May 2026
+  import carts
+`
+	var out strings.Builder
+	sayGaps(&terminal{err: &out}, gaps)
+	if got := out.String(); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }

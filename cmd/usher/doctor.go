@@ -125,27 +125,40 @@ func findingsOf(ctx context.Context, flags *connFlags, byNode bool) ([]bus.Findi
 // similarMax is how many findings that differ only in their subject are printed without --all.
 const similarMax = 3
 
+// doctorIndent is the start of the column FOUND.
+const doctorIndent = "                       "
+
+// printDoctorFindings prints a table. Without all, consecutive findings of one check that share a remedy have it once,
+// below the last of them.
 func printDoctorFindings(term *terminal, findings []bus.Finding, all bool) {
 	term.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
-	for i := 0; i < len(findings); i++ {
-		f := &findings[i]
-		if notes := leadingNotes(findings[i:]); len(notes) > 1 && !all {
-			printFindingLines(term, f, adviceLines(notes))
-			i += len(notes) - 1
-			continue
+	for len(findings) > 0 {
+		f := &findings[0]
+		lines, covered := findingLines(f, f.Detail), 1
+		if !all {
+			lines, covered = summarizeFindings(findings)
 		}
-		similar := doctor.CountSimilar(findings, i)
-		if similar > similarMax && !all {
-			printFinding(term, f, fmt.Sprintf("and %d similar findings: --all lists them", similar-1))
-			i += similar - 1
-			continue
+		findings = findings[covered:]
+		term.print("%-8s %-13s %s", f.Severity, f.Check, lines[0])
+		for _, line := range lines[1:] {
+			term.print("%s%s", doctorIndent, line)
 		}
-		details := ""
-		if all {
-			details = f.Detail
+		shared := !all && len(findings) > 0 && findings[0].Check == f.Check && findings[0].Remedy == f.Remedy
+		if f.Remedy != "" && !shared {
+			term.lines(doctorIndent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+doctorIndent+"   "))
 		}
-		printFinding(term, f, details)
 	}
+}
+
+// summarizeFindings returns the lines of the first finding, and how many findings they cover.
+func summarizeFindings(findings []bus.Finding) (lines []string, covered int) {
+	if notes := leadingNotes(findings); len(notes) > 1 {
+		return adviceLines(notes), len(notes)
+	}
+	if similar := doctor.CountSimilar(findings, 0); similar > similarMax {
+		return findingLines(&findings[0], fmt.Sprintf("and %d similar findings: --all lists them", similar-1)), similar
+	}
+	return findingLines(&findings[0], ""), 1
 }
 
 // leadingNotes returns the first findings, as long as they are notes of one check with one remedy.
@@ -159,7 +172,8 @@ func leadingNotes(findings []bus.Finding) (notes []advice) {
 	return notes
 }
 
-func printFinding(term *terminal, f *bus.Finding, more string) {
+// findingLines returns a finding's text, and then each further line in parentheses.
+func findingLines(f *bus.Finding, more string) []string {
 	text := f.Found
 	if f.About != "" {
 		text = f.About + ": " + text
@@ -168,17 +182,5 @@ func printFinding(term *terminal, f *bus.Finding, more string) {
 	for line := range strings.Lines(more) {
 		lines = append(lines, "("+strings.TrimSpace(line)+")")
 	}
-	printFindingLines(term, f, lines)
-}
-
-// printFindingLines prints a finding with the given lines in the column FOUND.
-func printFindingLines(term *terminal, f *bus.Finding, lines []string) {
-	const indent = "                       "
-	term.print("%-8s %-13s %s", f.Severity, f.Check, lines[0])
-	for _, line := range lines[1:] {
-		term.print("%s%s", indent, line)
-	}
-	if f.Remedy != "" {
-		term.lines(indent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+indent+"   "))
-	}
+	return lines
 }

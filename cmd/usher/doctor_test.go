@@ -85,15 +85,19 @@ func TestDoctorSumsUp(t *testing.T) {
 	}
 }
 
-func TestDoctorPrintsEachKindOfNoteOnce(t *testing.T) {
+func TestDoctorPrintsEachNoteAndRemedyOnce(t *testing.T) {
 	t.Parallel()
 	findings := []bus.Finding{
+		{Severity: bus.Warning, Check: "history", About: "x", Found: "admits since May", Remedy: "import"},
+		{Severity: bus.Warning, Check: "history", About: "y", Found: "admits since June", Remedy: "import"},
 		{Severity: bus.Note, Check: "history", About: "a", Found: "since May", Remedy: "import"},
 		{Severity: bus.Note, Check: "history", About: "b", Found: "since June", Remedy: "import"},
 		{Severity: bus.Note, Check: "history", About: "c", Found: "since May", Remedy: "import"},
 		{Severity: bus.Note, Check: "history", About: "d", Found: "since May", Remedy: "import orders"},
 	}
 	const want = `SEVERITY CHECK         FOUND
+warning  history       x: admits since May
+warning  history       y: admits since June
 note     history       a: since May (also: c)
                        b: since June
                        -> import

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/base/textlist"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -15,7 +16,11 @@ type Suggestion struct {
 	Type   string `json:"type"`
 }
 
-func (s Suggestion) declaration() string {
+// declaration says how to declare the type of the column behind a path. The flag applies only to the main table.
+func (s Suggestion) declaration(path string) string {
+	if list, _, nested := strings.Cut(path, "."); nested && !strings.Contains(s.Column, ".") {
+		return fmt.Sprintf("types: {%s: %s} in the list %s", s.Column, s.Type, list)
+	}
 	return fmt.Sprintf("--column-type %s=%s, or types: {%[1]s: %[2]s}", s.Column, s.Type)
 }
 
@@ -40,7 +45,7 @@ func (u traitUses) notes(suggested Suggestions) (notes []string) {
 			notes = append(notes, fmt.Sprintf("if you split column %q, %s", path, use.formulaCaveat()))
 		case !isList && use.zoned:
 			notes = append(notes, fmt.Sprintf("column %q has times without a zone, which are read as UTC although a rule has tz: "+
-				"if these are local times, not UTC, declare %s", path, suggested[path].declaration()))
+				"if these are local times, not UTC, declare %s", path, suggested[path].declaration(path)))
 		}
 	}
 	return notes

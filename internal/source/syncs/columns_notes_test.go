@@ -12,6 +12,7 @@ func TestAdviceDependsOnTheRules(t *testing.T) {
 	t.Parallel()
 	documents, err := control.Kinds{}.Parse(map[string][]byte{"a.yaml": []byte(`
 - {audience: soon, when: {trait: visit, within_next: 2h, tz: America/Phoenix}}
+- {audience: booked, when: {trait: visits.at, within_next: 2h, tz: America/Phoenix}}
 - {audience: recent, when: {trait: seen, within_last: 2h}}
 - {attribute: next_call, value: {trait: call}}
 - {audience: called, when: {attribute: next_call, within_next: 2h, tz: America/Phoenix}}
@@ -26,6 +27,7 @@ func TestAdviceDependsOnTheRules(t *testing.T) {
 	uses := usesIn(documents.Definitions, "")
 	for _, c := range []struct{ path, text, suggested, want string }{
 		{"visit", "", "local-mdy", "not UTC, declare --column-type Source=local-mdy"},
+		{"visits.at", "", "local-mdy", "declare types: {Source: local-mdy} in the list visits"},
 		{"call", "", "local-time", "Source=local-time"},
 		{"visit", "2027-01-31T09:30:00Z", "", ""},
 		{"seen", "", "local-time", ""},

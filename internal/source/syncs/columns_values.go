@@ -77,7 +77,7 @@ func (u *traitUse) unsplit(path string, texts []string, suggested Suggestion) st
 	default:
 		return ""
 	}
-	advice := fmt.Sprintf("column %q has %s: split it with %s; ", path, problem, remedy.declaration())
+	advice := fmt.Sprintf("column %q has %s: split it with %s; ", path, problem, remedy.declaration(path))
 	if len(u.formulas) > 0 {
 		advice += u.formulaCaveat() + "; "
 	}

@@ -97,14 +97,33 @@ func (m *mapping) replacesType(before *mapping) bool {
 	return false
 }
 
-// limitsList reports whether a list has a new limit, so that rows which were too large may now fit.
+// limitsList reports whether a list has a new limit or fewer columns, so that rows which were too large may now fit.
 func (m *mapping) limitsList(before *mapping) bool {
 	for name, list := range m.Lists {
-		if was := before.Lists[name]; was != nil && list.Newest.Rows > 0 && list.Newest != was.Newest {
+		was := before.Lists[name]
+		if was == nil {
+			continue
+		}
+		newLimit := list.Newest.Rows > 0 && list.Newest != was.Newest
+		if newLimit || list.dropsColumn(was) {
 			return true
 		}
 	}
 	return false
+}
+
+// dropsColumn reports whether a column is no longer selected. A table without a selection has all of its columns.
+func (m *mapping) dropsColumn(before *mapping) bool {
+	if len(m.Columns) == 0 {
+		return false
+	}
+	selected := slices.Collect(maps.Values(m.Columns))
+	for _, column := range before.Columns {
+		if !slices.Contains(selected, column) {
+			return true
+		}
+	}
+	return len(before.Columns) == 0
 }
 
 // withoutNewerOptions returns the most that a run without a recorded mapping can have declared.

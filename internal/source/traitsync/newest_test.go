@@ -64,6 +64,24 @@ func TestSettingNewestImportsTheListAndTheRepairedRows(t *testing.T) {
 	}
 }
 
+func TestSelectingFewerColumnsImportsTheRepairedRows(t *testing.T) {
+	t.Parallel()
+	const list = "lists: {orders: {path: o.jsonl, key: id%s}}"
+	s := newStoredShop(t, fmt.Sprintf(list, ""))
+	orders := manyOrders("a") + `{"id":"b","n":1}` + "\n"
+	testutil.Must(t, os.WriteFile(filepath.Join(s.dir, "o.jsonl"), []byte(orders), 0o600))
+	s.run("id,plan\na,pro\nb,free\n", new(cellLog))
+
+	s.job.Version++
+	s.job.Spec = editedDocument(t, fmt.Sprintf(list, ", columns: [n]"))
+	s.job.Options.Accept = true
+	var got cellLog
+	s.run("id,plan\na,pro\nb,free\n", &got)
+	if want := "a:orders,plan*"; !strings.HasPrefix(got.String(), want) {
+		t.Errorf("got %q, want %q first", &got, want)
+	}
+}
+
 func TestNewestRowsAreKeptInAnyOrder(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ values, want string }{

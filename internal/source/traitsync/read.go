@@ -28,7 +28,7 @@ type reading struct {
 	rows    *extsort.Sorter
 	// onlyWithdrawals is set if no row is usable, and some are too large. The run removes nobody, and then fails.
 	onlyWithdrawals bool
-	keyless         int64 // the bad rows whose key is empty
+	keyless         int64 // the bad rows whose key is empty or a placeholder
 
 	// The rest is for stored syncs.
 	partial   bool     // only rows that changed recently are read
@@ -211,6 +211,7 @@ func (r *reading) key(t *table.Table, id []byte) ([]byte, error) {
 		return nil, err
 	}
 	if r.options.Placeholders.Has(string(id)) {
+		r.keyless++
 		return nil, fmt.Errorf("the key %q is a placeholder id", id)
 	}
 	if r.Entity == "" {

@@ -290,3 +290,28 @@ func TestGuestsAnnouncementReplacesTheDuplicateOfTheirAccount(t *testing.T) {
 		n.wantSent(time.Minute, "ann", "bob", "cy")
 	})
 }
+
+// Both guests were duplicates. The slot of Ann's address has been released since, and that of Bob's has not.
+func TestSlotDecidesAboutTheAccountOfADuplicateGuest(t *testing.T) {
+	simulateNight(t, func(n *night) {
+		n.recipient = func(r RecipientRequest) *Recipient {
+			if r.Key == "ann" {
+				return &Recipient{UserID: "ann"}
+			}
+			return &Recipient{Skip: SkipDuplicateAddress}
+		}
+		a := n.start("a")
+		n.toggle("laptop", "phone")
+		n.wantSent(3 * time.Second)
+		for guest, user := range map[string]string{"laptop": "ann", "phone": "bob"} {
+			n.signIn(guest, user)
+			const entry = `{"type":"entered","audience":"cart","version":1,"key":%q,"userId":%[1]q,"n":1,"position":"1-2-0",` +
+				`"at":%q,"cause":"merge","mergedWith":%q}`
+			body := fmt.Appendf(nil, entry, user, time.Now().Format(time.RFC3339Nano), guest)
+			_, err := n.js.Publish(n.Context(), subject.Transition("cart", subject.Token(user)), body)
+			testutil.Must(n, err)
+		}
+		n.wantSent(time.Minute, "ann")
+		n.wantOutcome(a, "bob", "skipped duplicate_address")
+	})
+}

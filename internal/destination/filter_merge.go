@@ -105,6 +105,9 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 
 // afterGuest lets a user's entry take the place of a guest's that was skipped as anonymous, or for lack of an address
 // or consent. On a channel it closes the guest's entry and uses its ID, because an attempt may have preceded the skip.
+//
+// The same holds for a guest's duplicate announcement, so that the address's slot decides about the user's entry. If it
+// were skipped as merged, the ID that came first could later yield to it, and the inbox would get neither.
 func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (verdict, error) {
 	send, merged := verdict{send: d.record}, verdict{skip: SkipMerged}
 	original, err := f.beforeChanges(ctx, query{Seq: exit.predecessor})
@@ -125,7 +128,7 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 		if err != nil || !known { // the outcome is about to be stored, or the original is pending and sends this entry
 			return await(d, mergeWait, merged), err
 		}
-		if !Skip(ended.Reason).unreachable() {
+		if skip := Skip(ended.Reason); !skip.unreachable() && skip != SkipDuplicateAddress {
 			return merged, nil
 		}
 		if ended.OpenFor > 0 {

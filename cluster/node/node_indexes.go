@@ -60,6 +60,10 @@ func (j *indexJob) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if n.config.IndexMemory == 0 && !knowsEachReplicasLimit(status.Members, info.Config.Replicas) {
+		j.close()
+		return nil
+	}
 	if j.conn == nil {
 		if j.conn, err = bus.Connect(ctx, n.connConfig); err != nil {
 			return err
@@ -105,6 +109,18 @@ func (c *Config) indexRoom(limit, live int64) int64 {
 		return math.MaxInt64
 	}
 	return limit/2 - live
+}
+
+// knowsEachReplicasLimit reports whether as many nodes have a budget as there are replicas. Otherwise a replica is on a
+// separate server, for which this host's default may be too large.
+func knowsEachReplicasLimit(members []MemberStatus, replicas int) bool {
+	budgets := 0
+	for i := range members {
+		if members[i].IndexMemory != 0 {
+			budgets++
+		}
+	}
+	return budgets >= replicas
 }
 
 // sharedIndexBudget returns the least of the nodes' budgets, because every replica loads the same indexes. It is 0

@@ -59,6 +59,17 @@ func TestIndexBudgetIsThatOfTheSmallestHost(t *testing.T) {
 	}
 }
 
+func TestDefaultBudgetDoesNotReachSeparateServers(t *testing.T) {
+	t.Parallel()
+	hosts, separate := MemberStatus{IndexMemory: 8}, MemberStatus{}
+	if knowsEachReplicasLimit([]MemberStatus{hosts, separate, separate}, 3) {
+		t.Error("one of three servers runs in a node: got known limits, want none")
+	}
+	if !knowsEachReplicasLimit([]MemberStatus{hosts, hosts, separate, hosts}, 3) {
+		t.Error("all three servers run in nodes: got no known limits, want them")
+	}
+}
+
 func TestIndexJobTouchesALongStreamOnItsOwnConnection(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -5,6 +5,7 @@ package life
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher/e2e/program"
@@ -67,8 +68,19 @@ func probeEdits(b *testing.B, dir string) []program.Edit {
 		after(actor, "a.timers.checkpointIn(a.node.config.CheckpointEvery)", scheduled),
 
 		after(deadlines, "import (\n", imports),
-		after(deadlines, "next := tm.earliest()", "; probe.SetDeadline(tm.m.cfg.Partition, next)"),
+		deadlineEdit(b, dir, deadlines),
 	)
+}
+
+// deadlineEdit reports the earliest deadline. Older commits have one queue for the visitors' and the others.
+func deadlineEdit(b *testing.B, dir, file string) program.Edit {
+	const oneQueue = "next := tm.earliest()"
+	text, err := os.ReadFile(filepath.Join(dir, file))
+	testutil.Must(b, err)
+	if strings.Contains(string(text), oneQueue) {
+		return after(file, oneQueue, "; probe.SetDeadline(tm.m.cfg.Partition, next)")
+	}
+	return after(file, "other := tm.others.earliest()", "; probe.SetDeadline(tm.m.cfg.Partition, min(next, other))")
 }
 
 // rewriteEdits attaches the loop that rewrites the shards. Up to 0.4.0, it did so only for marked ones, and the

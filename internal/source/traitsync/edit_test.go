@@ -84,7 +84,7 @@ func TestEditImportsOnlyTheCellsThatItAffects(t *testing.T) {
 		"rollback":      {last: typed, rolledBack: true, want: whole},
 		"undone":        {interrupted: typed, want: "a:mrr* a:news b:at,mrr,net,news"},
 		"undone-reload": {interrupted: typed + ", encoding: windows-1252", want: whole},
-		"key is NULL":   {first: typed, skipped: "NULL,$1,5,yes,1\n", want: "a:mrr* a:news b:at,mrr,net,news"},
+		"placeholder":   {first: typed, skipped: "NULL,$1,5,yes,1\n", want: "a:mrr* a:news b:at,mrr,net,news"},
 		"keyless":       {first: typed, skipped: ",$1,5,yes,1\n", want: "a:mrr* a:news b:at,mrr,net,news"},
 		"repair":        {first: typed, skipped: "b,much,5,yes,1\n", want: "a:mrr* a:news? b:at,mrr,net,news*"},
 	} {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/internal/source/sourcetest"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -74,9 +75,9 @@ func TestSelectingFewerColumnsImportsTheRepairedRows(t *testing.T) {
 
 	s.job.Version++
 	s.job.Spec = editedDocument(t, fmt.Sprintf(list, ", columns: [n]"))
-	s.job.Options.Accept = true
 	var got cellLog
-	s.run("id,plan\na,pro\nb,free\n", &got)
+	_, err := s.try("id,plan\na,pro\nb,free\n", &got, syncs.RunOptions{Accept: true})
+	testutil.Must(t, err)
 	if want := "a:orders,plan*"; !strings.HasPrefix(got.String(), want) {
 		t.Errorf("got %q, want %q first", &got, want)
 	}

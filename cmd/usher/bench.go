@@ -92,6 +92,8 @@ func newBench(term *terminal) *cobra.Command {
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
 	f.StringVar(&s.Dir, "dir", "", "existing `DIR` on the disk to measure (default: the temporary directory)")
 	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
+	f.BoolVar(&s.NoKeyOptions, "no-key-options", false, "with --producer browser, use a write key without the default options")
+	f.Lookup("no-key-options").Hidden = true
 	addCustomerFlags(f, &customers)
 	lookups.add(cmd)
 	return cmd
@@ -146,6 +148,8 @@ func checkBenchMode(cmd *cobra.Command, s *bench.Settings) error {
 		return usagef("--cache requires --history")
 	case cmd.Flags().Changed("audiences") && mode != "lookups":
 		return usagef("--audiences requires --lookups")
+	case s.NoKeyOptions && s.Producer != bench.Browser:
+		return usagef("--no-key-options requires --producer browser")
 	case s.Replicas != 1 && s.Replicas != 3:
 		return usagef("--replicas %d: expected 1 or 3", s.Replicas)
 	case s.Partitions < 1 || s.Partitions > subject.PartitionsMax:
@@ -217,6 +221,9 @@ func printBench(term *terminal, r *bench.Report) {
 	if s.Producer == bench.Browser {
 		users, end = "short visits", "evaluated and their visitors saved"
 		consumer = "gateway and " + consumer
+	}
+	if s.NoKeyOptions {
+		users += ", a write key without options"
 	}
 	printMachine(term, r.Build, &r.Machine)
 	term.print("Set-up    one node, %s, %s, in %s", servers, count(s.Partitions, "partition"), s.Dir)

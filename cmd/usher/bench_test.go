@@ -19,7 +19,7 @@ func TestBenchRefusesBadValues(t *testing.T) {
 		{"--rate", "100", "--customers=6000"}, {"--rows", "erasure", "--customers=6000"}, {"--rows", "none,erase", "--customers=6000"},
 		{"--rows", "rolling", "--customers=6000"}, {"--nodes", "0", "--customers=6000"}, {"--nodes", "3", "--partitions=2", "--customers=6000"},
 		{"--binary", "bench.go", "--customers=6000"}, {"--duration", "0s", "--customers=6000"}, {"--replicas", "2", "--customers=6000"},
-		{"--rows", "bursts,schedule", "--customers=6000"},
+		{"--rows", "bursts,schedule", "--customers=6000"}, {"--no-key-options"}, {"--no-key-options", "--lookups"},
 		{"--history", "0"}, {"--history", "100000001"}, {"--history", "3000", "--customers=6000"}, {"--rate", "100", "--history=3000"},
 		{"--cache", "."}, {"--cache", "bench.go", "--history=3000"}, {"--rows", "erase", "--history=3000"}, {"--partitions", "1", "--history=3000"},
 		{"--audiences", "200"}, {"--audiences", "150", "--lookups"}, {"--audiences", "0", "--lookups"}, {"--rows", "erase", "--lookups"},

@@ -42,6 +42,8 @@ type Settings struct {
 	Seconds    float64 `json:"seconds"` // of the latency phase
 	Events     int     `json:"events"`  // in the throughput phase
 	Dir        string  `json:"dir"`     // in which the scratch directory is created
+	// NoKeyOptions gives Browser a write key without the default options, to show what those cost.
+	NoKeyOptions bool `json:"noKeyOptions,omitempty"`
 }
 
 // Report is the outcome of a run.

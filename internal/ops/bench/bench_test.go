@@ -73,6 +73,24 @@ func TestBrowserEventsAreVerifiedAfterTheNodeHasStopped(t *testing.T) {
 	}
 }
 
+func TestBrowserEventsGetTheFieldsOfTheDefaultKey(t *testing.T) {
+	t.Parallel()
+	logBytes := func(noKeyOptions bool) float64 {
+		s := small(t)
+		s.Producer = Browser
+		s.NoKeyOptions = noKeyOptions
+		r, err := Run(t.Context(), s, func(string) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Usher.LogBytes
+	}
+	const derivedMin = 80 // the bytes of a device, a browser and an operating system
+	if got, without := logBytes(false), logBytes(true); got < without+derivedMin {
+		t.Errorf("got %.0f bytes of log per event, and %.0f without options; want at least %d more", got, without, derivedMin)
+	}
+}
+
 func TestChildFailureIsReported(t *testing.T) {
 	t.Parallel()
 	s := small(t)

@@ -70,7 +70,10 @@ func (p *pages) createKey() error {
 		return err
 	}
 	defer conn.Close()
-	key := &bus.WriteKey{Name: "site", Public: true}
+	key, err := siteKey(p.in.ctx, conn)
+	if err != nil {
+		return err
+	}
 	p.writeKey, err = conn.WriteKeys().Create(p.in.ctx, key)
 	p.secret = key.Secret
 	return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/server/ingress"
 	"github.com/usher-audiences/usher/rules"
@@ -19,10 +20,28 @@ import (
 // gatewayAccess is what the browser producer needs to send to a child.
 type gatewayAccess struct{ Address, WriteKey string }
 
+// siteKey returns a public write key with the options that usher keys create would give it in an installation.
+func siteKey(ctx context.Context, conn *bus.Conn) (*bus.WriteKey, error) {
+	at, err := conn.Definitions().Level(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the installation's level: %w", err)
+	}
+	key := control.KeyDefaults(at, true)
+	key.Name = "site"
+	return key, nil
+}
+
 // startGateway gives the node a gateway, as usher serve --gateway does, and a public write key.
 func (c *child) startGateway(ctx context.Context) (gatewayAccess, error) {
 	conn := c.node.Conn()
-	key, err := conn.WriteKeys().Create(ctx, &bus.WriteKey{Name: "site", Public: true})
+	options, err := siteKey(ctx, conn)
+	if err != nil {
+		return gatewayAccess{}, err
+	}
+	if c.NoKeyOptions {
+		options = &bus.WriteKey{Name: options.Name, Public: true}
+	}
+	key, err := conn.WriteKeys().Create(ctx, options)
 	if err != nil {
 		return gatewayAccess{}, err
 	}

@@ -23,14 +23,15 @@ const (
 // spec is the first line of a child's standard input. The child responds with a status once it is ready, and
 // again after every further line.
 type spec struct {
-	Role        role
-	Config      string // for a server: its file in deploy/nats
-	URL         string // of a separate server; empty for an embedded one
-	Password    string
-	Partitions  int
-	Transitions []byte // for the baseline to publish, by event
-	Gateway     bool   // accept events over HTTP too
-	Stop        bool   // in a further line: the node saves its users and stops, before the response
+	Role         role
+	Config       string // for a server: its file in deploy/nats
+	URL          string // of a separate server; empty for an embedded one
+	Password     string
+	Partitions   int
+	Transitions  []byte // for the baseline to publish, by event
+	Gateway      bool   // accept events over HTTP too
+	NoKeyOptions bool   // see [Settings]
+	Stop         bool   // in a further line: the node saves its users and stops, before the response
 }
 
 // status is a line of a child's standard output.

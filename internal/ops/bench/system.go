@@ -79,7 +79,7 @@ func (s *system) start(r *run, consumer role) (err error) {
 	}
 	s.consumer, err = s.spawn(&spec{
 		Role: consumer, URL: s.access.URL, Password: s.password, Partitions: r.Partitions, Transitions: r.expected,
-		Gateway: r.Producer == Browser,
+		Gateway: r.Producer == Browser, NoKeyOptions: r.NoKeyOptions,
 	}, nil)
 	if err != nil {
 		return err

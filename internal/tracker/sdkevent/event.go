@@ -278,11 +278,7 @@ func (e *Event) JSON() []byte {
 		return e.notObject
 	}
 	out := append(make([]byte, 0, e.size()), '{')
-	for _, m := range e.members() {
-		if m.value != nil {
-			out = append(appendName(out, []byte(m.name)), m.value...)
-		}
-	}
+	e.eachStored(func(name string, value []byte) { out = append(appendName(out, []byte(name)), value...) })
 	if !e.context.isAbsent() {
 		out = e.context.appendTo(appendName(out, []byte(contextName)))
 	}
@@ -292,40 +288,34 @@ func (e *Event) JSON() []byte {
 // size returns the length of the JSON of an event that is an object.
 func (e *Event) size() int {
 	size := len("{")
-	for _, m := range e.members() {
-		if m.value != nil {
-			size += memberSize(len(m.name), len(m.value))
-		}
-	}
+	e.eachStored(func(name string, value []byte) { size += memberSize(len(name), len(value)) })
 	if !e.context.isAbsent() {
 		size += memberSize(len(contextName), e.context.size())
 	}
 	return max(size, len("{}"))
 }
 
-// storedMember is a member of a stored event. A nil value leaves it out.
-type storedMember struct {
-	name  string
-	value []byte
-}
-
-// members returns the members that precede the context, in their stored order.
-func (e *Event) members() [15]storedMember {
-	return [...]storedMember{
-		{"type", e.kind},
-		{"origin", e.origin},
-		{"verified", e.verified},
-		{"event", e.event},
-		{"name", e.name},
-		{"category", e.category},
-		{"userId", e.userID},
-		{"anonymousId", e.anonymousID},
-		{"previousId", e.previousID},
-		{"groupId", e.groupID},
-		{"messageId", e.messageID},
-		{"dedupId", e.dedupID},
-		{"timestamp", e.timestamp},
-		{"properties", e.properties},
-		{"traits", e.traits},
+// eachStored calls visit for the members that are stored before the context, in their order. It returns no array,
+// because HTTP/2 runs each request on a new goroutine, whose stack such a large frame would make grow once more.
+func (e *Event) eachStored(visit func(name string, value []byte)) {
+	member := func(name string, value []byte) {
+		if value != nil {
+			visit(name, value)
+		}
 	}
+	member("type", e.kind)
+	member("origin", e.origin)
+	member("verified", e.verified)
+	member("event", e.event)
+	member("name", e.name)
+	member("category", e.category)
+	member("userId", e.userID)
+	member("anonymousId", e.anonymousID)
+	member("previousId", e.previousID)
+	member("groupId", e.groupID)
+	member("messageId", e.messageID)
+	member("dedupId", e.dedupID)
+	member("timestamp", e.timestamp)
+	member("properties", e.properties)
+	member("traits", e.traits)
 }

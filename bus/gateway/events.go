@@ -70,7 +70,8 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 		var key Key
 		var admitted bool
 		if sent := sentKey(r); sent != "" || !p.keyInBody {
-			if key, admitted = g.admit(w, r, sent); !admitted {
+			key, admitted = g.admit(w, r, sent)
+			if !admitted {
 				drainUnread(r)
 				return
 			}
@@ -86,7 +87,8 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 			return
 		}
 		if !admitted {
-			if key, admitted = g.admit(w, r, batch.WriteKey); !admitted {
+			key, admitted = g.admit(w, r, batch.WriteKey)
+			if !admitted {
 				return
 			}
 		}

@@ -59,6 +59,7 @@ func allowsOrigin(key *Key, origin string) bool {
 	}
 	return slices.ContainsFunc(key.Origins, func(allowed string) bool {
 		scheme, domain, wild := strings.Cut(allowed, "*")
-		return origin == allowed || wild && strings.HasPrefix(origin, scheme) && strings.HasSuffix(origin, domain)
+		matchesWildcard := wild && strings.HasPrefix(origin, scheme) && strings.HasSuffix(origin, domain)
+		return origin == allowed || matchesWildcard
 	})
 }

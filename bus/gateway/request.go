@@ -3,6 +3,7 @@ package gateway
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -74,7 +75,8 @@ func (m *bodyBudget) read(r *http.Request, limit int) (body []byte, free func(),
 		}
 		var n int
 		n, err = source.Read(body[len(body):cap(body)])
-		if body = body[:len(body)+n]; len(body) > limit {
+		body = body[:len(body)+n]
+		if len(body) > limit {
 			_, _ = io.CopyN(io.Discard, r.Body, drainMax) // best effort
 			return nil, free, fmt.Errorf("%w: the limit is %d MiB after decompression", errTooLarge, limit>>20)
 		}
@@ -135,12 +137,12 @@ func (g *Gateway) publicAddress(r *http.Request) (scheme, host string) {
 		return u.Scheme, u.Host + strings.TrimRight(u.EscapedPath(), "/")
 	}
 	scheme = "http"
-	if proto := forwarded(r, "Proto"); strings.EqualFold(proto, "https") || proto == "" && r.TLS != nil {
+	proto := forwarded(r, "Proto")
+	directTLS := proto == "" && r.TLS != nil
+	if directTLS || strings.EqualFold(proto, "https") {
 		scheme = "https"
 	}
-	if host = forwarded(r, "Host"); host == "" {
-		host = r.Host
-	}
+	host = cmp.Or(forwarded(r, "Host"), r.Host)
 	prefix, _ := r.Context().Value(prefixKey{}).(string)
 	if stripped := strings.Trim(forwarded(r, "Prefix"), "/"); stripped != "" && !strings.HasPrefix(prefix+"/", "/"+stripped+"/") {
 		prefix = "/" + stripped + prefix

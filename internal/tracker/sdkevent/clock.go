@@ -30,7 +30,8 @@ func (e *Event) normalizeTimestamp(src *Source) {
 	if form == unreadable {
 		// If the SDK itself wrote the time, in a calendar that cannot be read, the
 		// event counts at its arrival. A caller's bad timestamp is left to be rejected.
-		if e.sentAt != nil && sentForm == unreadable || e.fromOfflineSDK(src) {
+		unreadableSentAt := e.sentAt != nil && sentForm == unreadable
+		if unreadableSentAt || e.fromOfflineSDK(src) {
 			e.timestamp = nil
 		}
 		return

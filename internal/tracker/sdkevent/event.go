@@ -124,7 +124,8 @@ func (e *Event) Normalize(src *Source) {
 	if e.kind == nil && src.Type != "" {
 		e.kind = quote(src.Type)
 	}
-	if e.origin = nil; src.Public {
+	e.origin = nil
+	if src.Public {
 		e.origin = []byte(`"` + rules.OriginPublic + `"`)
 	}
 	if e.name == nil && (e.is("page") || e.is("screen")) {

@@ -128,7 +128,7 @@ func textOf(value []byte) (string, bool) {
 		var text string
 		err := json.Unmarshal(value, &text)
 		return text, err == nil
-	case c == '-' || '0' <= c && c <= '9':
+	case c == '-', '0' <= c && c <= '9':
 		return string(value), true
 	default:
 		return "", false

@@ -38,7 +38,8 @@ func (e *Event) MarkBackground(names rules.Names) bool {
 // backgroundName returns "" for a call that always belongs to a visit.
 func (e *Event) backgroundName() string {
 	kind, _ := textOf(e.kind)
-	switch kind = strings.ToLower(kind); kind {
+	kind = strings.ToLower(kind)
+	switch kind {
 	case "", "track":
 		name, _ := textOf(e.event)
 		return name

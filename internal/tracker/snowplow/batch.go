@@ -125,7 +125,8 @@ func (b *Batch) readEvent(text []byte) (*event, *membership.Rejection) {
 		return readIDs(text), tooLarge("the request's earlier events have over 400,000 JSON values")
 	}
 	e := new(event)
-	if e.fields, _ = e.decode(text); e.fields == nil {
+	e.fields, _ = e.decode(text)
+	if e.fields == nil {
 		return e, invalid("the event is not a JSON object")
 	}
 	// If one of these counted as missing, the event would have the wrong user, time or products.

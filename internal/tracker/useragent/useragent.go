@@ -62,7 +62,8 @@ func (c *Cache) Parse(text string) ([]sdkevent.Defaults, time.Duration) {
 
 // IsCrawler reports whether a user agent is a crawler's or a headless browser's, and whether that was known already.
 func (c *Cache) IsCrawler(text string) (crawler, known bool) {
-	if crawler, known = c.crawlers.get(text); known {
+	crawler, known = c.crawlers.get(text)
+	if known {
 		return crawler, true
 	}
 	return c.crawlers.compute(text, isCrawler), false

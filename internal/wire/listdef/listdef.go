@@ -33,7 +33,10 @@ func tags(d *audience.Definition) []any {
 		return nil
 	}
 	c, ok := d.When.(*audience.Trait)
-	if !ok || c.Path != Trait(d.Audience) || len(c.Operators) != 1 || c.Operators[0].Op != audience.OpIn && c.Operators[0].Op != audience.OpEq {
+	if !ok || c.Path != Trait(d.Audience) || len(c.Operators) != 1 {
+		return nil
+	}
+	if op := c.Operators[0].Op; op != audience.OpIn && op != audience.OpEq {
 		return nil
 	}
 	return c.Operators[0].Values()

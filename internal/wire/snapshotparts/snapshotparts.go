@@ -41,7 +41,11 @@ func (p Parts) Subject(record string, i int) string {
 // result then ends before that part, and is not whole.
 func (p Parts) Join(record string, data []byte, get func(string) ([]byte, error)) (joined []byte, whole bool, err error) {
 	getNow := func(subject string, done func([]byte, error)) { done(get(subject)) }
-	p.JoinAsync(record, data, getNow, func(j []byte, w bool, e error) { joined, whole, err = j, w, e })
+	p.JoinAsync(record, data, getNow, func(j []byte, w bool, e error) {
+		joined = j
+		whole = w
+		err = e
+	})
 	return joined, whole, err
 }
 

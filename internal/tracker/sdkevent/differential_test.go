@@ -107,8 +107,8 @@ func short(text []byte) string {
 	return strings.ReplaceAll(string(text), strings.Repeat("x", 500), "…")
 }
 
-// CompareWithReference checks a valid body with various options, and its events as recorded lines.
-func CompareWithReference(t *testing.T, body []byte) {
+// compareVariously checks a valid body with various options, and its events as recorded lines.
+func compareVariously(t *testing.T, body []byte) {
 	t.Helper()
 	for seed := range uint64(20) {
 		newGenerator(seed).options().compare(t, body)
@@ -137,10 +137,13 @@ func TestEventsNearTheSizeLimitAreStoredAsByTheReference(t *testing.T) {
 	for seed := range uint64(150) {
 		g := newGenerator(seed)
 		o := g.options()
-		// A repeated group loses its earlier value when it is set, so the event can shrink.
+		if seed%2 == 0 {
+			o.visitor = visitor{} // so that the campaign is what reaches the limit
+		}
+		// A repeated member loses its earlier value when it is set, so the event can shrink.
 		member := g.pick("pad", "pad", "pad", "os", "campaign", "ip")
 		start := `{"type":"` + g.pick("page", "identify") + `","properties":{"search":"?utm_source=s"},"context":{"` + member + `":"`
-		end := `",` + g.members(contextMembers(), 1+g.IntN(4)) + "}}"
+		end := `","` + member + `":null,` + g.members(contextMembers(), 1+g.IntN(4)) + "}}"
 		padded := func(length int) []byte { return []byte(start + strings.Repeat("x", length) + end) }
 		room := rules.EventMax - o.compare(t, padded(1)) + 1
 		for _, length := range []int{room, room + 1, room + g.IntN(200), 2*rules.EventMax - g.IntN(200)} {

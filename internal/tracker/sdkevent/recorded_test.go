@@ -1,6 +1,7 @@
-package sdkevent_test
+package sdkevent
 
 import (
+	"bytes"
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
@@ -9,27 +10,26 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
-	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 )
 
 // recordedBody returns the decompressed body of a request that a real SDK sent.
-func recordedBody(t *testing.T, file string) []byte {
-	t.Helper()
+func recordedBody(file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
-	testutil.Must(t, err)
+	if err != nil {
+		return nil, err
+	}
 	var request struct{ Body, BodyEncoding string }
-	testutil.Must(t, json.Unmarshal(text, &request))
+	if err := json.Unmarshal(text, &request); err != nil {
+		return nil, err
+	}
 	if request.BodyEncoding != "base64" {
-		return []byte(request.Body)
+		return []byte(request.Body), nil
 	}
 	z, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(request.Body)))
-	testutil.Must(t, err)
-	body, err := io.ReadAll(z)
-	testutil.Must(t, err)
-	return body
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(z)
 }
 
 func TestRecordedEventsAreStoredAsByTheReference(t *testing.T) {
@@ -39,19 +39,24 @@ func TestRecordedEventsAreStoredAsByTheReference(t *testing.T) {
 		t.Fatalf("no recorded requests: %v", err)
 	}
 	for _, file := range files {
-		if body := recordedBody(t, file); len(body) > 0 {
-			sdkevent.CompareWithReference(t, body)
+		body, err := recordedBody(file)
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		if len(body) > 0 {
+			compareVariously(t, body)
 		}
 	}
 }
 
+// The file has what package snowplow makes of a recorded request of Snowplow's browser tracker 4.10.1.
 func TestSnowplowEventsAreStoredAsByTheReference(t *testing.T) {
 	t.Parallel()
-	batch, err := snowplow.Translate(recordedBody(t, "testdata/snowplow-browser-tracker-page-view.json"), false)
-	if err != nil || len(batch.Calls) == 0 {
-		t.Fatalf("got no calls: %v", err)
+	calls, err := os.ReadFile("testdata/snowplow-calls.jsonl")
+	if err != nil || len(calls) == 0 {
+		t.Fatalf("no calls: %v", err)
 	}
-	for _, call := range batch.Calls {
-		sdkevent.CompareWithReference(t, call.JSON)
+	for call := range bytes.Lines(calls) {
+		compareVariously(t, call)
 	}
 }

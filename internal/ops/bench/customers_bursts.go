@@ -80,7 +80,12 @@ func (in *installation) burstOperations() []operation {
 		in.burst(RowBursts, large, "restarted", start, nothing),
 		in.burst(RowBursts, small, "later", rest, nothing),
 		in.burst(RowBursts, signIns, "later", nothing, nothing),
-		in.burst(RowBursts, large, "later", nothing, in.stopNodes),
+		in.burst(RowBursts, large, "later", nothing, nothing),
+		{
+			name: "memberset-later", title: "MemberSet of all customers, later", option: RowBursts,
+			around: func(measure func() error) error { return inOrder(in.warmUp, measure, in.stopNodes) },
+			run:    in.subscribing(in.loadMemberSet("has-email")),
+		},
 		in.burst(RowColdBursts, large, "cold", startWithoutIndexes, in.stopNodes),
 		in.burst(RowColdBursts, signIns, "cold", startWithoutIndexes, in.stopNodes),
 		in.burst(RowColdBursts, small, "cold", startWithoutIndexes, in.stopNodes),

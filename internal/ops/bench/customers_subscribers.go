@@ -54,7 +54,7 @@ func (in *installation) subscriberOperations() []operation {
 	}
 	return []operation{
 		row("members", "Members of a small audience", in.listFew),
-		row("memberset", "MemberSet of all customers", in.loadEveryone),
+		row("memberset", "MemberSet of all customers", in.loadMemberSet(everyone)),
 		row("consume", "Consume, from a few members", in.consumeFew),
 		row("group", "Worker group, from a few members", in.workFew),
 	}
@@ -91,13 +91,16 @@ func (in *installation) listFew(client *usher.Client) error {
 	return expectLoaded(len(members), in.customersWith(0, in.fewEvery()))
 }
 
-func (in *installation) loadEveryone(client *usher.Client) error {
-	set, err := client.MemberSet(in.ctx, everyone)
-	if err != nil {
-		return err
+// loadMemberSet returns the load of an audience that has all customers.
+func (in *installation) loadMemberSet(audience usher.AudienceKey) func(*usher.Client) error {
+	return func(client *usher.Client) error {
+		set, err := client.MemberSet(in.ctx, audience)
+		if err != nil {
+			return err
+		}
+		defer set.Stop()
+		return expectLoaded(set.Len(), in.Customers)
 	}
-	defer set.Stop()
-	return expectLoaded(set.Len(), in.Customers)
 }
 
 type handler = func(context.Context, usher.Transition) error

@@ -50,6 +50,8 @@ WEB := internal/server/web
 TEST := .ci/go-test
 # Tests that run in one process trade memory for CPU time. Real nodes would inherit GOGC, and not tune it.
 TEST_IN_PROCESS := GOGC=400 $(TEST)
+# Outside CI, an unchanged package's tests are not repeated.
+TEST_CACHED := $(if $(CI),,CACHE=true) $(TEST_IN_PROCESS)
 LANES := .ci/lanes
 # The flags are those of e2e/program.Build, which reuses this binary.
 BUILD_TEST_BINARY := $(GO) build -ldflags='-s -w' -o bin/test/usher
@@ -122,7 +124,7 @@ test: ## the engine's unit tests, the README test, and a short simulation, diffe
 check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE=HEAD, and their dependents
 	@packages=$$(.ci/changed $(BASE)); \
 	$(LINT) $$packages; \
-	$(TEST_IN_PROCESS) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
+	$(TEST_CACHED) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
 	if grep -qx ./e2e/sim <<<"$$packages"; then $(MAKE) --no-print-directory sim SEEDS=20; fi
 
 .PHONY: test-all
@@ -224,7 +226,7 @@ fmt-check: ## fail if gofmt would change a file
 
 .PHONY: unit-smoke
 unit-smoke: ## the tests outside e2e and SLOW_FOLDERS
-	@$(TEST_IN_PROCESS) $(UNIT_SMOKE) -- -p 3 -parallel 8
+	@$(TEST_CACHED) $(UNIT_SMOKE) -- -p 3 -parallel 8
 
 # The seeds and cases follow those of sim-rest.
 .PHONY: sim-smoke

@@ -225,6 +225,7 @@ type termLink struct {
 	node     *termNode
 	incoming chan []byte
 	arrived  bytes.Buffer
+	greeted  bool // the handshake has ended
 }
 
 // readAhead keeps the server from waiting for Read. A wait with a mutex held could stop the fake clock.
@@ -241,6 +242,9 @@ func (l *termLink) readAhead() {
 }
 
 func (l *termLink) Read(data []byte) (int, error) {
+	if !l.greeted {
+		return l.readHandshake(data)
+	}
 	if l.arrived.Len() == 0 {
 		l.arrived.Write(<-l.incoming) // once that is closed, the empty buffer gives io.EOF
 		<-time.After(time.Microsecond)
@@ -251,6 +255,17 @@ func (l *termLink) Read(data []byte) (int, error) {
 		<-time.After(perByte * time.Duration(min(len(data), l.arrived.Len())))
 	}
 	return l.arrived.Read(data)
+}
+
+// readHandshake takes no time. The client holds its mutex meanwhile, and a goroutine that waits for that mutex, such
+// as the handler of the preceding disconnect, stops the fake clock.
+func (l *termLink) readHandshake(data []byte) (int, error) {
+	if l.arrived.Len() == 0 {
+		l.arrived.Write(<-l.incoming)
+	}
+	n, err := l.arrived.Read(data)
+	l.greeted = bytes.Contains(data[:n], []byte("PONG"))
+	return n, err
 }
 
 // Write loses a message by changing its subject.

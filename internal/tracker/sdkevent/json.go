@@ -159,11 +159,8 @@ func (o *object) add(name string, value []byte) {
 	}
 	if len(*o) == 0 {
 		*o = append(*o, '{')
-	} else {
-		*o = append(*o, ',')
 	}
-	*o = append(append(append(*o, '"'), name...), '"', ':')
-	*o = append(*o, value...)
+	*o = append(appendName(*o, []byte(name)), value...)
 }
 
 // close returns the JSON text.

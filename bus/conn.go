@@ -106,7 +106,6 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 		return nil, connectError(&cfg, err)
 	}
 	nc := c.nc
-	c.noteCluster()
 	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: jsclient.NewAdaptiveTimeout(cfg.RequestTimeout), Plain: cfg.Name == NodeName})
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(cfg.RequestTimeout)); err != nil {
 		nc.Close()
@@ -116,6 +115,10 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
 	}
+	// These handlers need the client, so they are not among the options: a connection can be lost at once.
+	nc.SetDisconnectErrHandler(c.disconnected)
+	nc.SetReconnectHandler(func(*nats.Conn) { c.reconnected() })
+	c.noteCluster()
 	err = c.retry(ctx, cfg.ConnectPatience, "get JetStream account info", func() error {
 		_, err := c.js.AccountInfo(ctx)
 		if err != nil && Passes(err) && natslink.Move(ctx, nc, c.log, natslink.ReachLeader) {
@@ -176,8 +179,6 @@ func (c *Conn) options() []nats.Option {
 		nats.ReconnectBufSize(-1),
 		// A password rotation may reach the servers before this client, or the reverse.
 		nats.IgnoreAuthErrorAbort(),
-		nats.DisconnectErrHandler(c.disconnected),
-		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			if !natsconf.IsProbe(err) && !ingest.IsProbe(err) {
 				c.log.Error("NATS error", "err", err)

@@ -1,10 +1,14 @@
 package bus_test
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
+	"io"
+	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
@@ -129,5 +133,35 @@ func TestTransitionIsCutToSize(t *testing.T) {
 	}
 	if got, ok := stored.Because[0].Observed.(string); !ok || !strings.HasPrefix(large, strings.TrimSuffix(got, "...")) || len(got) < 1000 {
 		t.Errorf("observed is %.40q..., want the beginning of what it was", got)
+	}
+}
+
+// closingServer closes each connection as soon as it has answered the handshake.
+type closingServer struct{}
+
+func (closingServer) InProcessConn() (net.Conn, error) {
+	client, server := net.Pipe()
+	go func() { // ends with the handshake, or when the client closes
+		defer server.Close()
+		_, _ = io.WriteString(server, "INFO {\"max_payload\": 1024, \"headers\": true}\r\n") // the client notices a failure
+		for lines := bufio.NewScanner(server); lines.Scan(); {
+			if lines.Text() == "PING" {
+				_, _ = io.WriteString(server, "PONG\r\n")
+				return
+			}
+		}
+	}()
+	return client, nil
+}
+
+// The loss races with the rest of Connect, so the test repeats it.
+func TestConnectionLostAfterTheHandshakeIsAnError(t *testing.T) {
+	t.Parallel()
+	cfg := bus.Config{InProcess: closingServer{}, ConnectPatience: time.Nanosecond, RequestTimeout: time.Millisecond}
+	for range 200 {
+		if conn, err := bus.Connect(t.Context(), cfg); err == nil {
+			conn.Close()
+			t.Fatal("connected to a server that answers nothing")
+		}
 	}
 }

@@ -93,7 +93,11 @@ func (in *installation) burstOperations() []operation {
 }
 
 // startCold starts the nodes when the servers have no file indexed. It does not wait for their background work.
+//
+// It replaces the visitors, because a long load has given each of them hundreds of transitions. The rows would
+// otherwise measure how NATS shortens such records, rather than the returning customers.
 func (in *installation) startCold() error {
+	in.traffic.replaceVisitors()
 	if in.Nodes > 0 {
 		if err := retry.Sleep(in.ctx, indexExpiry); err != nil {
 			return err

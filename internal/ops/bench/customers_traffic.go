@@ -40,6 +40,8 @@ type traffic struct {
 
 	// Each counts the probes of one kind, which one goroutine sends at a time.
 	visitorEvents, newVisitors, returned int
+	// visitorSuffix distinguishes the visitors on the site from those whom they have replaced.
+	visitorSuffix string
 
 	mu      sync.Mutex
 	sent    int
@@ -86,12 +88,19 @@ func (t *traffic) showCoupon() error {
 
 // nextVisitorEvent lets the visitors fill and empty their carts in turn.
 func (t *traffic) nextVisitorEvent() (probe, bool) {
-	p := probe{key: visitorID(t.visitorEvents % visitors), event: "Cart Updated", items: 1, want: outcome{"entered", openCart}}
+	key := visitorID(t.visitorEvents%visitors) + t.visitorSuffix
+	p := probe{key: key, event: "Cart Updated", items: 1, want: outcome{"entered", openCart}}
 	if t.visitorEvents/visitors%2 == 1 {
 		p.items, p.want.Type = 0, "exited"
 	}
 	t.visitorEvents++
 	return p, true
+}
+
+// replaceVisitors lets the visitors leave the site, and as many others arrive with empty carts.
+func (t *traffic) replaceVisitors() {
+	t.visitorSuffix = "-after-" + strconv.Itoa(t.sent)
+	t.visitorEvents = 0
 }
 
 func (t *traffic) nextNewVisitor() (probe, bool) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
@@ -137,6 +138,10 @@ func (w *world) checkSpared(key membership.UserKey, state []byte, from *rules.Ru
 	if !change.Rules.IsLoadAfter(from) {
 		return
 	}
+	if w.isSavedWith(key, change.Rules.Revision()) { // the scan's batch is outdated, so state need not be valid under from
+		w.faults["user saved during a load's scan"]++
+		return
+	}
 	w.faults["user skipped by a load"]++
 	full := change
 	full.Rules = w.rows.asLoad(change.Rules, change.Rules.Revision(), nil)
@@ -147,6 +152,15 @@ func (w *world) checkSpared(key membership.UserKey, state []byte, from *rules.Ru
 		detail := fmt.Sprintf("after the load of revision %d: got %q, want %q", change.Rules.Revision(), got, want)
 		w.alarms = append(w.alarms, audit.Difference{Kind: audit.Wrong, Register: "skipped " + string(key), Detail: detail})
 	}
+}
+
+// isSavedWith reports whether a user's stored snapshot already has a revision's change.
+func (w *world) isSavedWith(key membership.UserKey, revision uint64) (saved bool) {
+	w.bus.ReadSnapshot(partitionOf(string(key)), partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
+		head, err := partition.DecodeSnapshotHead(in.Data)
+		saved = err == nil && head.Revision >= revision
+	})
+	return saved
 }
 
 // transitionsOf applies inputs to a stored state, and describes their transitions.

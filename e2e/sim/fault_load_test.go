@@ -46,3 +46,14 @@ func TestLoads(t *testing.T) {
 		})
 	}
 }
+
+// In this seed, a scan reads a snapshot that lacks the preceding edit. Before its batch arrives, the user gets that
+// edit and the load, is saved, and leaves the memory.
+func TestLoadSkipsAUserWhoWasSavedDuringItsScan(t *testing.T) {
+	t.Parallel()
+	r := guarded(Config{Seed: 79, Language: generate.Whole, Models: true})
+	if r.Red() {
+		t.Fatalf("%v\n%s", r.Err, lines(r.Differences))
+	}
+	checkCovered(t, "fault", r.Faults, []string{"user saved during a load's scan"})
+}

@@ -43,11 +43,12 @@ func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.
 	})
 }
 
-// readStored reads a key's snapshot from NATS.
+// readStored reads a key's snapshot from NATS. It never uses a direct get: while the server loads an old file for one,
+// it reads nothing else from this connection. So many returning customers would delay every live transition.
 func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	subj := b.snapshotSubject(p, r.Key)
 	b.retryAsync("read a snapshot", func(end func(error)) {
-		b.readRecord(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
+		b.readLeader(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			end(err)
 			if err != nil || b.ctx.Err() != nil {
 				return

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"math"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -97,5 +100,28 @@ func TestForgottenSnapshotLeavesNoParts(t *testing.T) {
 		if time.Now().After(late) {
 			t.Fatalf("%d parts are left over", s.parts())
 		}
+	}
+}
+
+// The server answers a direct get before it reads the connection's next message, which may be a live transition.
+func TestSnapshotIsReadWithoutADirectGet(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	spy := s.connect()
+	defer spy.Close()
+	requests := make(chan *nats.Msg, 2)
+	for _, pattern := range []string{"$JS.API.DIRECT.GET.SNAPSHOTS_0.>", "$JS.API.STREAM.MSG.GET.SNAPSHOTS_0"} {
+		_, err := spy.NATS().ChanSubscribe(pattern, requests)
+		testutil.Must(t, err)
+	}
+	testutil.Must(t, spy.NATS().Flush())
+
+	read := make(chan partition.SnapshotRead, 1)
+	s.bus.ReadSnapshot(0, partition.ReadSnapshot{Key: bot}, func(in partition.SnapshotRead) { read <- in })
+	if got := (<-requests).Subject; strings.Contains(got, "DIRECT") {
+		t.Errorf("got the request %s, want one that the server's workers answer", got)
+	}
+	if in := <-read; in.Data != nil {
+		t.Errorf("got the snapshot %q, want none", in.Data)
 	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"math"
+	"runtime"
 	"runtime/metrics"
 	"time"
 
@@ -20,6 +21,7 @@ type indexJob struct {
 	node   *Node
 	conn   *bus.Conn // the keeper's own; nil until it is needed
 	keeper *backlog.Keeper
+	heap   heapRefresher
 }
 
 // keepIndexes runs an [indexJob] until ctx ends.
@@ -70,7 +72,34 @@ func (j *indexJob) step(ctx context.Context) error {
 		}
 		j.keeper = backlog.NewKeeper(j.conn.NATS(), func() int64 { return n.config.indexRoom(memoryLimit(), liveHeap()) })
 	}
+	if j.heap.isDue(collections(), n.config.indexRoom(memoryLimit(), liveHeap())) {
+		runtime.GC()
+	}
 	return j.keeper.Keep(ctx, info, sharedIndexBudget(status.Members))
+}
+
+// refreshesMax collections free what a sync.Pool holds, which survives one.
+const refreshesMax = 2
+
+// heapRefresher decides when to collect garbage, so that the keeper does not yield to an outdated live heap. After a
+// burst, that includes gigabytes of NATS's pooled file buffers, and a calm node would not collect them for minutes.
+type heapRefresher struct {
+	expected  int64 // the number of collections at the next call, unless the runtime begins one itself
+	refreshes int   // since the runtime did so
+}
+
+// isDue is called before each round, with the process's collections so far and the room for indexes.
+func (h *heapRefresher) isDue(collections, room int64) bool {
+	if collections != h.expected { // the live heap is recent
+		h.expected, h.refreshes = collections, 0
+		return false
+	}
+	if room >= 0 || h.refreshes == refreshesMax {
+		return false
+	}
+	h.expected++
+	h.refreshes++
+	return true
 }
 
 func (j *indexJob) close() {
@@ -137,11 +166,13 @@ func sharedIndexBudget(members []MemberStatus) (least int64) {
 }
 
 // memoryLimit returns the process's limit, or math.MaxInt64. It changes as nodes on the same machine come and go.
-func memoryLimit() int64 { return runtimeBytes("/gc/gomemlimit:bytes") }
+func memoryLimit() int64 { return runtimeMetric("/gc/gomemlimit:bytes") }
 
-func liveHeap() int64 { return runtimeBytes("/gc/heap/live:bytes") }
+func liveHeap() int64 { return runtimeMetric("/gc/heap/live:bytes") }
 
-func runtimeBytes(name string) int64 {
+func collections() int64 { return runtimeMetric("/gc/cycles/total:gc-cycles") }
+
+func runtimeMetric(name string) int64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64())

@@ -70,6 +70,39 @@ func TestDefaultBudgetDoesNotReachSeparateServers(t *testing.T) {
 	}
 }
 
+func TestOutdatedLiveHeapIsRefreshedTwice(t *testing.T) {
+	t.Parallel()
+	var (
+		heap        heapRefresher
+		collections int64
+	)
+	for i, round := range []struct {
+		collected bool // by the runtime, since the last round
+		room      int64
+		want      bool
+	}{
+		{collected: true, room: -1},
+		{room: -1, want: true},
+		{room: -1, want: true},
+		{room: -1}, // the heap is really that large
+		{room: -1},
+		{collected: true, room: -1},
+		{room: -1, want: true},
+		{room: 0},
+	} {
+		if round.collected {
+			collections++
+		}
+		got := heap.isDue(collections, round.room)
+		if got != round.want {
+			t.Fatalf("round %d: got %t, want %t", i, got, round.want)
+		}
+		if got {
+			collections++
+		}
+	}
+}
+
 func TestIndexJobTouchesALongStreamOnItsOwnConnection(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

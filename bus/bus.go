@@ -27,6 +27,7 @@ type Bus struct {
 	inst    Installation
 	sets    *ruleSetCache
 	saves   *saveScheduler
+	reads   *readScheduler
 	records *recordScheduler
 
 	local *localCopy // nil without KeepLocalCopy
@@ -62,6 +63,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	}
 	b := &Bus{Conn: c, inst: inst, sets: &ruleSetCache{defs: c.Definitions()}, scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
+	b.reads = newReadScheduler()
 	b.records = newRecordScheduler()
 	b.ctx, b.stop = context.WithCancel(ctx)
 	b.trims = make(chan string, trimsMax)

@@ -43,12 +43,11 @@ func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.
 	})
 }
 
-// readStored reads a key's snapshot from NATS. It never uses a direct get: while the server loads an old file for one,
-// it reads nothing else from this connection. So many returning customers would delay every live transition.
+// readStored reads a key's snapshot from NATS.
 func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	subj := b.snapshotSubject(p, r.Key)
 	b.retryAsync("read a snapshot", func(end func(error)) {
-		b.readLeader(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
+		b.readInBurst(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			end(err)
 			if err != nil || b.ctx.Err() != nil {
 				return
@@ -56,6 +55,21 @@ func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.Sn
 			in := partition.SnapshotRead{Key: r.Key, Data: data, Revision: seq}
 			b.local.read(p, subj, in)
 			done(in)
+		})
+	})
+}
+
+// readInBurst is readRecord for records that may be wanted by the thousand, from old files. It avoids a direct get:
+// while the server loads a file for one, it reads nothing else from this connection, not even live transitions.
+func (b *Bus) readInBurst(stream, subj string, done func(data []byte, seq uint64, err error)) {
+	if b.clustered.Load() { // a round trip can be too long for turns
+		b.readLeader(stream, subj, done)
+		return
+	}
+	b.reads.schedule(func(answered func()) {
+		b.readLeader(stream, subj, func(data []byte, seq uint64, err error) {
+			answered()
+			done(data, seq, err)
 		})
 	})
 }

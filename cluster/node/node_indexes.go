@@ -81,8 +81,9 @@ func (j *indexJob) step(ctx context.Context) error {
 // refreshesMax collections free what a sync.Pool holds, which survives one.
 const refreshesMax = 2
 
-// heapRefresher decides when to collect garbage, so that the keeper does not yield to an outdated live heap. After a
-// burst, that includes gigabytes of NATS's pooled file buffers, and a calm node would not collect them for minutes.
+// heapRefresher decides when to collect garbage, so that an outdated live heap does not cost the indexes. After many
+// customers have returned, it includes gigabytes of NATS's pooled file buffers, which a calm node keeps for minutes.
+// The keeper still yields until they are freed, but that takes about three rounds, and an index lasts six.
 type heapRefresher struct {
 	expected  int64 // the number of collections at the next call, unless the runtime begins one itself
 	refreshes int   // since the runtime did so

@@ -64,13 +64,15 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 			return nil, err
 		}
 		for i := range earlier {
-			if v, is := versionOf(key, &earlier[i], &later); is && len(out.Versions) < limit {
+			v, changed := versionOf(key, &earlier[i], &later)
+			if changed && len(out.Versions) >= limit {
+				break
+			}
+			if changed {
 				if err := d.describe(ctx, key, &v, &earlier[i], &later); err != nil {
 					return nil, err
 				}
 				out.Versions = append(out.Versions, v)
-			} else if is {
-				break
 			}
 			later = earlier[i]
 		}
@@ -131,7 +133,7 @@ func (d *Definitions) editsBefore(ctx context.Context, edit *Manifest) ([]Manife
 	if edit.previous == 0 {
 		return d.manifestsBelow(ctx, edit.Revision)
 	}
-	m, err := d.manifest(ctx, edit.previous) // its neighbors are probably loads too
+	m, err := d.manifest(ctx, edit.previous) // loads lie between the edits, so a batch would read mostly loads
 	return []Manifest{m}, err
 }
 
@@ -146,7 +148,7 @@ func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Ma
 	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil || m.isLoad() }), nil
 }
 
-// UnchangedSince returns the first revision from which all, up to m, have a definition as m has it. It searches no
+// UnchangedSince returns the revision since which an audience has had the definition that it has in m. It searches no
 // further back than floor.
 func (d *Definitions) UnchangedSince(ctx context.Context, m *Manifest, key membership.AudienceKey, floor uint64) (uint64, error) {
 	wanted, _ := m.entry(key)

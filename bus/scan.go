@@ -41,7 +41,7 @@ func (c *Conn) Scan(ctx context.Context, stream string, r Range, each func(*jets
 	if err != nil {
 		return fmt.Errorf("read %s: %w", stream, err)
 	}
-	s := jsclient.Scan{Stream: stream, Consumer: r.consumer(), After: r.After, End: state.Last, Beyond: true, Direct: true}
+	s := jsclient.Scan{Stream: stream, Consumer: r.consumer(), After: r.After, End: state.Last, Beyond: true, Unpaced: true}
 	s.Resume = func(err error, stalls int) error {
 		if !Passes(err) || stalls == stallsMax || retry.Sleep(ctx, jsclient.Backoff(max(stalls, 1))) != nil {
 			return fmt.Errorf("read %s: %w", stream, err)

@@ -64,7 +64,8 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 	defer renewing.Wait()
 	defer release()
 	renewing.Go(func() {
-		for l.logged = (time.Time{}); retry.Sleep(holding, l.expiry/leaseRenewals) == nil; {
+		l.logged = time.Time{}
+		for retry.Sleep(holding, l.expiry/leaseRenewals) == nil {
 			progress := l.describe()
 			l.log("migrating the snapshots to shards", progress)
 			_, _ = l.conn.client.Appends.Store(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over

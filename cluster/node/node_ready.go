@@ -24,10 +24,10 @@ func (n *Node) Ready() error {
 
 // responsive returns nil if a load balancer should send requests to the node, and otherwise the reason.
 //
-// At first it is [Node.Ready], except that it does not wait for an upgrade's re-evaluation. Once the node has
-// served, it ignores what a failover does to all healthy nodes at once, because a load balancer would have none
-// left: the partitions that a node takes over, and the writes that fail while NATS elects its leaders, even if the
-// node must then rejoin. Look-ups wait.
+// Until the node has served, this is [Node.Ready] without the wait for an upgrade's re-evaluation. Afterwards it
+// ignores a failover, which affects all healthy nodes at once and would leave a load balancer with none. So the node
+// stays responsive while it takes over partitions, and while NATS elects its leaders, even if it must then rejoin.
+// Look-ups wait meanwhile.
 func (n *Node) responsive() error {
 	if !n.served.Load() {
 		if err := n.serving(); err != nil {

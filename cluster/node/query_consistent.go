@@ -21,8 +21,8 @@ import (
 // A backend asks for a consistent look-up to read what it has just written. For example, it publishes Ann's order and
 // then renders her page, which must already treat her as a customer.
 //
-// A consistent look-up includes every message that was acknowledged under its key, the identity merges that
-// those began, and the key's due deadlines. The key's owner waits for them, and then serves the plain look-up.
+// A consistent look-up reflects every message that was acknowledged under its key, any identity merge that such a
+// message started, and the key's due deadlines. The key's owner waits for them, and then serves the plain look-up.
 
 const (
 	// consistentMax bounds a node's consistent look-ups, including those that other nodes have forwarded.

@@ -21,7 +21,7 @@ import (
 )
 
 // Authors of audiences ask what was defined, and when. `usher history` lists an audience's earlier definitions with the
-// versions query. The history query is another: it says since when each condition's history is complete. The console
+// versions query. The history query, despite its name, says since when each condition has seen all events. The console
 // and the node's other queries read the definitions of a revision here.
 
 // versionsRequest is the request on usher.versions, for an audience's earlier definitions.

@@ -58,7 +58,9 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	switch {
 	case err != nil && !retryable(err):
 		return nil, err
-	case err != nil || user.Progress == actors.PartitionBehind, user.Progress == actors.CaughtUp && user.Revision < r.Revision:
+	case err != nil, user.Progress == actors.PartitionBehind:
+		response.Behind = destination.BehindPartition
+	case user.Progress == actors.CaughtUp && user.Revision < r.Revision: // an edit does not apply to the user yet
 		response.Behind = destination.BehindPartition
 	case user.Progress == actors.UserBehind:
 		response.Behind = destination.BehindUser

@@ -23,8 +23,9 @@ import (
 //  2. an announcement's, of which each address has one;
 //  3. the address's, within the channel's limit.
 //
-// For example, Ann's account and her phone have the same address. If the account could get the announcement's slot
-// while the phone got the last one of the limit, both would be skipped. They are released in the opposite order.
+// For example, Ann's account and her signed-out device have the same address. Without this order, the account could
+// get the announcement's slot while the device got the limit's last one, and both would be skipped. The slots are
+// released in the opposite order.
 
 // announcedFor is how long an address remembers an announcement.
 const announcedFor = 30 * 24 * time.Hour

@@ -32,6 +32,7 @@ type Rates struct {
 	Transitions float64 `json:"transitions"`
 }
 
+// startRates samples the counts at each interval. The same timer samples the latency histograms in waits.
 func startRates(counts func() actors.PartitionCounts, waits ...*latencyWindow) *rates {
 	r := new(rates)
 	r.record(rateSample{time.Now(), counts()})

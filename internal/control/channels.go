@@ -118,7 +118,8 @@ func (s *Service) guardModels(ctx context.Context, plan *Plan, guarded map[membe
 // withInfluences returns some definitions, and all that affect them: those that they read, their caps, and the lists
 // whose traits they read.
 func withInfluences(all []*audience.Definition, keys ...membership.AudienceKey) (found []membership.AudienceKey) {
-	for keys = slices.Clone(keys); len(keys) > 0; keys = keys[1:] {
+	keys = slices.Clone(keys)
+	for ; len(keys) > 0; keys = keys[1:] {
 		if slices.Contains(found, keys[0]) {
 			continue
 		}

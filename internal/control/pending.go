@@ -108,9 +108,11 @@ func WithDependents(definitions []*audience.Definition, keys ...membership.Audie
 		}
 	}
 	found := make(map[membership.AudienceKey]bool)
-	for keys = slices.Clone(keys); len(keys) > 0; keys = keys[1:] {
+	keys = slices.Clone(keys)
+	for ; len(keys) > 0; keys = keys[1:] {
 		if !found[keys[0]] {
-			found[keys[0]], keys = true, append(keys, users[keys[0]]...)
+			found[keys[0]] = true
+			keys = append(keys, users[keys[0]]...)
 		}
 	}
 	return found

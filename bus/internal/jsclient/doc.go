@@ -1,4 +1,5 @@
-// Package jsclient is the JetStream client of package bus. It knows none of Usher's streams or records.
+// Package jsclient is the JetStream client of package bus. It knows the kinds of Usher's requests, but no stream's name
+// or record's format.
 //
 // The NATS library has only blocking calls for most of JetStream's API, and its ordered consumer resumes by itself,
 // which can hide lost messages. A partition needs thousands of requests in flight, and must learn of every gap.

@@ -30,7 +30,7 @@ type Scan struct {
 	After    uint64         // no message up to this sequence is visited; each visit advances it
 	End      uint64         // the last sequence to wait for, as the stream's leader has it
 	Beyond   bool           // later messages are visited too, until the consumer has caught up
-	Direct   bool           // without the pacing and the further attempts of [Client.Read]
+	Unpaced  bool           // without the pacing and the further attempts of [Client.Read]
 	Resume   ResumeFunc     // if nil, a consumer's error ends the scan
 }
 
@@ -64,7 +64,7 @@ func (c *Client) Scan(ctx context.Context, s *Scan, visit func(*nats.Msg, Metada
 		return nil
 	}
 	attempt := c.Read
-	if s.Direct {
+	if s.Unpaced {
 		attempt = c.readOnce
 	}
 	for !s.finished() {

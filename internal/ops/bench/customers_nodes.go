@@ -166,7 +166,7 @@ func (in *installation) startNode(i int) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.pid, n.earlierCPU = 0, n.earlierCPU+cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()
-		expected := n.signal == os.Kill || n.signal != nil && err == nil
+		expected := n.signal == os.Kill || (n.signal != nil && err == nil)
 		if !expected && in.ctx.Err() == nil {
 			in.cancel(fmt.Errorf("%s ended (%v)%s", n.name, cmd.ProcessState, n.log.lines()))
 			n.log = tail{} // reported

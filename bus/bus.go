@@ -27,8 +27,9 @@ type Bus struct {
 	inst    Installation
 	sets    *ruleSetCache
 	saves   *saveScheduler
-	reads   *readScheduler
 	records *recordScheduler
+	// readClient returns the client for direct gets of snapshots. Its first call connects.
+	readClient func() *jsclient.Client
 
 	local *localCopy // nil without KeepLocalCopy
 	// restoring says that a restore uses the bus, while the logs accept no messages.
@@ -63,8 +64,8 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	}
 	b := &Bus{Conn: c, inst: inst, sets: &ruleSetCache{defs: c.Definitions()}, scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
-	b.reads = newReadScheduler()
 	b.records = newRecordScheduler()
+	b.readClient = sync.OnceValue(b.connectForReads)
 	b.ctx, b.stop = context.WithCancel(ctx)
 	b.trims = make(chan string, trimsMax)
 	b.start(b.runTrims)

@@ -37,6 +37,8 @@ type site struct {
 	conn   *bus.Conn
 	bus    *bus.Bus
 	js     jetstream.JetStream
+
+	refusing atomic.Bool // new connections
 }
 
 // InProcessConn connects to whichever server runs now.
@@ -44,6 +46,9 @@ func (s *site) InProcessConn() (net.Conn, error) {
 	server := s.server.Load()
 	if server == nil {
 		return nil, errors.New("no server runs")
+	}
+	if s.refusing.Load() {
+		return nil, errors.New("too many connections")
 	}
 	return server.InProcess().InProcessConn()
 }

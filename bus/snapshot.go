@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
@@ -47,7 +48,7 @@ func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.
 func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	subj := b.snapshotSubject(p, r.Key)
 	b.retryAsync("read a snapshot", func(end func(error)) {
-		b.readInBurst(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
+		b.readApart(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			end(err)
 			if err != nil || b.ctx.Err() != nil {
 				return
@@ -59,19 +60,37 @@ func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.Sn
 	})
 }
 
-// readInBurst is readRecord for records that may be wanted by the thousand, from old files. It avoids a direct get:
-// while the server loads a file for one, it reads nothing else from this connection, not even live transitions.
-func (b *Bus) readInBurst(stream, subj string, done func(data []byte, seq uint64, err error)) {
-	if b.clustered.Load() { // a round trip can be too long for turns
+// readApart is readRecord for snapshots, which returning customers need by the thousand. While a server loads an old
+// file for a direct get, it reads nothing else from that client. So these use another connection than live transitions.
+func (b *Bus) readApart(stream, subj string, done func(data []byte, seq uint64, err error)) {
+	if b.clustered.Load() {
 		b.readLeader(stream, subj, done)
 		return
 	}
-	b.reads.schedule(func(answered func()) {
-		b.readLeader(stream, subj, func(data []byte, seq uint64, err error) {
-			answered()
-			done(data, seq, err)
-		})
+	b.start(func() { b.readDirect(b.readClient(), stream, subj, done) })
+}
+
+// readConnectMax is how long the first reads wait for their connection.
+const readConnectMax = time.Second
+
+// connectForReads opens a connection that lasts as long as the bus. If the server refuses it, the bus's own must do.
+// The caller is one of the bus's tasks.
+func (b *Bus) connectForReads() *jsclient.Client {
+	cfg := b.cfg
+	cfg.ConnectPatience = readConnectMax
+	cfg.Logger = nil // the bus's connection reports the same outages
+	conn, err := Connect(b.ctx, cfg)
+	if err != nil {
+		if b.ctx.Err() == nil {
+			b.log.Warn("could not open a connection for reading snapshots; returning customers may delay other visitors", "err", err)
+		}
+		return b.client
+	}
+	b.tasks.Go(func() {
+		<-b.ctx.Done()
+		conn.Close()
 	})
+	return conn.client
 }
 
 // readRecord reads the last record on subj. On a single server it uses a direct get, which is much cheaper.
@@ -82,7 +101,12 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 		b.readLeader(stream, subj, done)
 		return
 	}
-	b.client.Direct.GetDirectAsync(stream, subj, func(m *nats.Msg, err error) {
+	b.readDirect(b.client, stream, subj, done)
+}
+
+// readDirect reads the last record of subj from any replica.
+func (b *Bus) readDirect(via *jsclient.Client, stream, subj string, done func(data []byte, seq uint64, err error)) {
+	via.Direct.GetDirectAsync(stream, subj, func(m *nats.Msg, err error) {
 		if err != nil || m == nil {
 			done(nil, 0, err)
 			return

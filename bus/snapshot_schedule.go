@@ -54,27 +54,3 @@ func (s *saveScheduler) acknowledge(shard int, seq uint64) {
 		s.ends[shard].Store(seq)
 	}
 }
-
-const (
-	// readsPerTurn bounds the files for which another request to JetStream's API waits.
-	readsPerTurn = 16
-	// readTurnMax ends a turn whose reads are unanswered.
-	readTurnMax = time.Second
-)
-
-// readScheduler sends a node's reads of snapshots to a single server in turns, because each may need a file. A turn
-// ends before the next begins: the server answers requests for a stream's or a consumer's state only while no other
-// request waits. It is safe for concurrent use.
-type readScheduler struct {
-	turns fileTurns
-	reads atomic.Uint64 // so far
-}
-
-func newReadScheduler() *readScheduler {
-	return &readScheduler{turns: fileTurns{allowed: func(int) int { return 1 }, turnMax: readTurnMax}}
-}
-
-// schedule sends a read in its turn. Its file is unknown, so consecutive reads share one.
-func (s *readScheduler) schedule(read turnRequest) {
-	s.turns.add(streamFile{stream: sharedTurns, span: s.reads.Add(1) / readsPerTurn}, read)
-}

@@ -72,28 +72,3 @@ func TestBacklogOfSavesGetsMoreTurns(t *testing.T) {
 		sent.want(t, backlog...)()
 	})
 }
-
-func TestReadsOfSnapshotsLeaveGapsBetweenTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const reads = 3 * readsPerTurn
-		s, sent := newReadScheduler(), make(chan func(), reads)
-		for range reads {
-			s.schedule(func(answered func()) { sent <- answered })
-		}
-		for left := reads; left > 0; {
-			synctest.Wait()
-			turn := len(sent)
-			if turn == 0 || turn > readsPerTurn {
-				t.Fatalf("got a turn of %d reads, want 1 to %d", turn, readsPerTurn)
-			}
-			for waiting := turn; waiting > 0; waiting-- {
-				synctest.Wait()
-				if len(sent) != waiting {
-					t.Fatalf("got %d unanswered reads, want %d: the next turn has begun", len(sent), waiting)
-				}
-				(<-sent)()
-			}
-			left -= turn
-		}
-	})
-}

@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"math"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -103,25 +100,47 @@ func TestForgottenSnapshotLeavesNoParts(t *testing.T) {
 	}
 }
 
-// The server answers a direct get before it reads the connection's next message, which may be a live transition.
-func TestSnapshotIsReadWithoutADirectGet(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, 1)
-	spy := s.connect()
-	defer spy.Close()
-	requests := make(chan *nats.Msg, 2)
-	for _, pattern := range []string{"$JS.API.DIRECT.GET.SNAPSHOTS_0.>", "$JS.API.STREAM.MSG.GET.SNAPSHOTS_0"} {
-		_, err := spy.NATS().ChanSubscribe(pattern, requests)
-		testutil.Must(t, err)
-	}
-	testutil.Must(t, spy.NATS().Flush())
-
+// readBot reads the bot's snapshot, and returns how many messages the bus's own connection has sent meanwhile.
+func (s *site) readBot(want []byte) (sent uint64) {
+	s.t.Helper()
+	before := s.conn.NATS().Stats().OutMsgs
 	read := make(chan partition.SnapshotRead, 1)
 	s.bus.ReadSnapshot(0, partition.ReadSnapshot{Key: bot}, func(in partition.SnapshotRead) { read <- in })
-	if got := (<-requests).Subject; strings.Contains(got, "DIRECT") {
-		t.Errorf("got the request %s, want one that the server's workers answer", got)
+	if in := <-read; !bytes.Equal(in.Data, want) {
+		s.t.Errorf("got the snapshot %q, want %q", in.Data, want)
 	}
-	if in := <-read; in.Data != nil {
-		t.Errorf("got the snapshot %q, want none", in.Data)
+	return s.conn.NATS().Stats().OutMsgs - before
+}
+
+func (s *site) saveBot() []byte {
+	s.t.Helper()
+	data := partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: 1, AppliedSeq: 1, Next: membership.Never, State: []byte("state")})
+	saved := make(chan partition.SnapshotSaved, 1)
+	s.bus.SaveSnapshot(0, partition.SaveSnapshot{Key: bot, Data: data}, func(in partition.SnapshotSaved) { saved <- in })
+	if in := <-saved; in.Outcome != partition.Stored {
+		s.t.Fatalf("got the outcome %d, want the snapshot stored", in.Outcome)
+	}
+	return data
+}
+
+// The server answers a direct get before it reads the connection's next message, which may be a live transition.
+func TestSnapshotsAreReadOnAnotherConnection(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	data := s.saveBot()
+	if sent := s.readBot(data); sent != 0 {
+		t.Errorf("got %d messages on the bus's connection, want none", sent)
+	}
+	s.restart(func() error { return nil })
+	s.readBot(data)
+}
+
+func TestSnapshotsAreReadIfTheServerRefusesAnotherConnection(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	data := s.saveBot()
+	s.refusing.Store(true)
+	if sent := s.readBot(data); sent == 0 {
+		t.Error("got no message on the bus's connection, want the read")
 	}
 }

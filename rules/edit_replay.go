@@ -14,7 +14,7 @@ import (
 // audience's backfill sets. A condition shared by several audiences uses the longest span.
 //
 // The messages are replayed under [Replay.Set], which has the audiences that need a backfill and those that
-// they refer to. Other audiences cannot affect the result.
+// they refer to, with the caps that a held condition can depend on. Other audiences cannot affect the result.
 type Replay struct {
 	Set   *RuleSet
 	Spans []audience.Millis // distinct, the longest first
@@ -76,6 +76,7 @@ type replayPlanner struct {
 	from, to  *RuleSet
 	conds     map[condIndex]audience.Millis // in to
 	audiences []membership.AudienceKey
+	hasHeld   bool // among conds
 }
 
 func planReplay(from, to *RuleSet) *replayPlanner {
@@ -95,6 +96,8 @@ func (w *replayPlanner) audience(d audience.Versioned) {
 	want := func(c condIndex) {
 		if w.needsBackfill(c) {
 			w.conds[c] = max(w.conds[c], span)
+			_, held := w.to.conds[c].leaf.(*heldLeaf)
+			w.hasHeld = w.hasHeld || held
 			wanted = true
 		}
 	}
@@ -168,11 +171,38 @@ func (w *replayPlanner) definitions() []audience.Versioned {
 			continue
 		}
 		known[todo[0]] = true
-		if d, ok := w.to.definition(todo[0]); ok {
-			defs, todo = append(defs, d), append(todo, Dependencies(d.Definition)...)
+		if d, ok := w.definition(todo[0]); ok {
+			read := Dependencies(d.Definition)
+			defs, todo = append(defs, d), append(todo, read...)
+			todo = append(todo, w.capsOf(read)...)
 		}
 	}
 	return defs
+}
+
+// definition returns the definition of an audience, an attribute or a cap.
+func (w *replayPlanner) definition(key membership.AudienceKey) (audience.Versioned, bool) {
+	for _, d := range w.to.declarations {
+		if d.Cap != nil && d.Audience == key {
+			return d, true
+		}
+	}
+	return w.to.definition(key)
+}
+
+// capsOf returns the caps that the replay needs for some audiences. Only a held condition remembers a membership: if
+// it reads an audience whose entry waited a day for a slot, it must start a day later.
+func (w *replayPlanner) capsOf(audiences []membership.AudienceKey) (caps []membership.AudienceKey) {
+	if !w.hasHeld || !w.to.level.ReplaysCaps() {
+		return nil
+	}
+	for _, d := range w.to.declarations {
+		lists := func(key membership.AudienceKey) bool { return d.Cap.Index(key) >= 0 }
+		if slices.ContainsFunc(audiences, lists) {
+			caps = append(caps, d.Audience)
+		}
+	}
+	return caps
 }
 
 // assignTargets maps each part of a state under Set to its span and its index in the new rule set.

@@ -77,6 +77,10 @@ func (e *Evaluator) SetWaitCause(cause WaitCause) {
 func (e *Evaluator) MarkOwnMessage() {
 	e.waits.direct = true
 	e.noteInterrupted()
+	// Time can make an outlook false without a deadline. For example, a date passes while a time condition is false.
+	if e.set.level.EndsLapsedWaits() {
+		e.endLapsedWaits()
+	}
 }
 
 // restoresAt returns the earliest instant at which time alone makes an audience's rule true.
@@ -143,16 +147,21 @@ func (w *waitTracker) entryCause(rec membershipState) WaitCause {
 	return OwnWait
 }
 
-// trackWaits ends an evaluation. It drops the causes of waits that are over, and records the
-// input's cause for each audience that it brought closer to an entry.
-func (e *Evaluator) trackWaits() {
-	w := &e.waits
-	clear(w.outlooks)
+// endLapsedWaits drops the cause of each wait whose outlook is false.
+func (e *Evaluator) endLapsedWaits() {
+	clear(e.waits.outlooks)
 	for i := len(e.state.members) - 1; i >= 0; i-- { // a record may be deleted
 		if rec := e.state.members[i]; rec.waitCause != OwnWait && e.entryOutlook(rec.decision) == outlookFalse {
 			e.setWaitCause(rec.decision, OwnWait)
 		}
 	}
+}
+
+// trackWaits ends an evaluation. It drops the causes of waits that are over, and records the
+// input's cause for each audience that it brought closer to an entry.
+func (e *Evaluator) trackWaits() {
+	w := &e.waits
+	e.endLapsedWaits()
 	if w.cause != OwnWait {
 		known := len(w.before)
 		w.before = e.appendWaiting(w.before)

@@ -34,21 +34,37 @@ func newScriptFrom(t *testing.T, first level.Level, when string) *script {
 	t.Helper()
 	sc := &script{t: t, sets: map[string]*rules.RuleSet{}, ev: rules.NewEvaluator()}
 	for name, at := range map[string]level.Level{"": first, "final": level.Newest} {
-		defs, err := rules.Parse("rules.yaml", []byte("audience: a\nwhen: "+when))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var versioned []audience.Versioned
-		for _, d := range defs {
-			versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
-		}
-		if sc.sets[name], err = rules.CompileAt(rules.EvaluationVersion, at, uint64(at), versioned); err != nil {
-			t.Fatal(err)
-		}
+		sc.sets[name] = compileAtLevel(t, at, uint64(at), "audience: a\nwhen: "+when)
 	}
 	sc.set = sc.sets[""]
 	sc.session = session.New("u", sc.set, sc.cfg)
 	return sc
+}
+
+// newEditScript starts a user at a level. The line "rules edited" adds definitions.
+func newEditScript(t *testing.T, at level.Level, first, added string) *script {
+	t.Helper()
+	sc := &script{t: t, set: compileAtLevel(t, at, 1, first), ev: rules.NewEvaluator()}
+	sc.sets = map[string]*rules.RuleSet{"": sc.set, "edited": compileAtLevel(t, at, 2, first+"\n---\n"+added)}
+	sc.session = session.New("u", sc.set, sc.cfg)
+	return sc
+}
+
+func compileAtLevel(t *testing.T, at level.Level, revision uint64, text string) *rules.RuleSet {
+	t.Helper()
+	defs, err := rules.Parse("rules.yaml", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var versioned []audience.Versioned
+	for _, d := range defs {
+		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
+	}
+	set, err := rules.CompileAt(rules.EvaluationVersion, at, revision, versioned)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
 }
 
 // runIn2027 applies lines whose times count from 2027-01-01, and lists the transitions with their times in UTC.
@@ -57,7 +73,9 @@ func (sc *script) runIn2027(timeline string) string {
 	for line := range strings.SplitSeq(timeline, "; ") {
 		sc.restore()
 		sc.set = sc.session.Rules()
-		out, err := sc.session.Step(sc.ev, sc.input("365d"+line))
+		in := sc.input("365d" + line)
+		sc.log = append(sc.log, in)
+		out, err := sc.session.Step(sc.ev, in)
 		if err != nil {
 			sc.t.Fatalf("%s: %v", line, err)
 		}
@@ -206,6 +224,57 @@ enter_during: {hour: {gte: 9, lt: 21}}`
 	} {
 		if got := newScriptFrom(t, level.Previous, announcement).runIn2027(timeline); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", timeline, got, want)
+		}
+	}
+}
+
+// The edit begins a wait for 09:00. From 05:00, the user's date is too old, and the message at 06:00 renews it.
+func TestOwnMessageAfterALapsedWaitFiresATrigger(t *testing.T) {
+	t.Parallel()
+	const (
+		first    = "audience: other\nwhen: {trait: x, eq: 1}"
+		added    = "audience: a\nwhen: {all: [{trait: seen, within_last: 4h}, {time: {hour: {gte: 9}}}]}"
+		begun    = `1h traits {"seen":"2027-01-01T01:00:00Z"}; 2h rules edited; `
+		lapsed   = begun + `6h traits {"seen":"2027-01-01T06:00:00Z"}; 9h tick`
+		unbroken = begun + `4h traits {"seen":"2027-01-01T04:00:00Z"}; 7h traits {"seen":"2027-01-01T07:00:00Z"}; 9h tick`
+	)
+	for _, c := range []struct {
+		level          level.Level
+		timeline, want string
+	}{
+		{level.Previous, lapsed, "09:00 entered a rule_changed"},
+		{level.Newest, lapsed, "09:00 entered a window"},
+		{level.Newest, unbroken, "09:00 entered a rule_changed"},
+	} {
+		if got := newEditScript(t, c.level, first, added).runIn2027(c.timeline); got != c.want {
+			t.Errorf("level %d, %s:\n got %s\nwant %s", c.level, c.timeline, got, c.want)
+		}
+	}
+}
+
+// The user waits for a slot of b until 06:00. The other audiences keep the edit small, so that its replay has a subset.
+func TestBackfilledHeldOmitsTheWaitForASlot(t *testing.T) {
+	t.Parallel()
+	const first = `
+- {audience: a, when: {trait: x, eq: 1}}
+- {audience: b, when: {trait: x, eq: 1}}
+- {cap: mail, audiences: [a, b], max_entries: {count: 1, within: 5h}}
+- {audience: c, when: {trait: x, eq: 2}}
+- {audience: d, when: {trait: x, eq: 3}}
+- {audience: e, when: {trait: x, eq: 4}}
+- {audience: f, when: {trait: x, eq: 5}}
+- {audience: g, when: {trait: x, eq: 6}}
+- {audience: h, when: {trait: x, eq: 7}}`
+	const (
+		added   = "audience: later\nwhen: {held: {audience: b}, for: 3h}"
+		entries = "01:00 entered a traits; 06:00 entered b deadline; "
+	)
+	for at, want := range map[level.Level]string{
+		level.Previous: entries + "07:00 entered later rule_changed",
+		level.Newest:   entries + "09:00 entered later rule_changed",
+	} {
+		if got := newEditScript(t, at, first, added).runIn2027(`1h traits {"x":1}; 7h rules edited; 10h tick`); got != want {
+			t.Errorf("level %d:\n got %s\nwant %s", at, got, want)
 		}
 	}
 }

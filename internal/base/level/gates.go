@@ -68,6 +68,12 @@ func (l Level) AnnouncesOncePerAddress() bool { return l >= 24 }
 // ForwardsHeldStarts reports whether a backfill passes a held condition's start through a key without other history.
 func (l Level) ForwardsHeldStarts() bool { return l >= 24 }
 
+// ReplaysCaps reports whether the backfill of a held condition always applies the caps of the audiences that it reads.
+func (l Level) ReplaysCaps() bool { return l >= 24 }
+
+// EndsLapsedWaits reports whether a user's own message drops the cause of a wait whose outlook time has made false.
+func (l Level) EndsLapsedWaits() bool { return l >= 24 }
+
 // AwaitsCorrections reports whether finalizing an installation at this level can make stored users enter or exit.
 func (l Level) AwaitsCorrections() bool {
 	return !l.HasCurrentZones() || !l.ReadsConstantAttributes()
@@ -102,5 +108,7 @@ func (l Level) Pending() []string {
 	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
 		"For personal content, such as a family's coupons, use an audience that follows the announced one.")
 	add(l.ForwardsHeldStarts(), "A backfill no longer starts a held condition late for ids that were merged in a cycle. Earlier backfills do not change.")
+	add(l.ReplaysCaps(), "A new held condition over a capped audience no longer counts the time for which a user waited for a slot.")
+	add(l.EndsLapsedWaits(), "An entry fires its triggers if a passing date ended the wait that an edit or import began, and the user's own message began another.")
 	return changes
 }

@@ -92,3 +92,35 @@ func TestInheritedErasureFollowsDeferredChange(t *testing.T) {
 		t.Errorf("erasure %v, %d inputs held and %d delivered; want an erasure and the change delivered", e.erasure, len(e.held), len(e.delivered))
 	}
 }
+
+// TestReconciliationSkipsErasedKey reaches a listed key after its erasure has finished. A tick from before the
+// erasure would accept a snapshot that a crash brought back, and any tick would store the erased id again.
+func TestReconciliationSkipsErasedKey(t *testing.T) {
+	const key = "u"
+	at := func(seq uint64) logPos { return logPos{seq: seq, logTime: 5000} }
+	const compared, marker, read = 4, 6, 9
+	for _, c := range []struct {
+		name     string
+		erasure  uint64
+		wantTick bool
+	}{
+		{"before the comparison, which may have seen later data", compared, true},
+		{"between the comparison and the marker", marker - 1, false},
+		{"at the marker", marker, false},
+		{"after the marker", marker + 1, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m := New(Config{Partitions: 1})
+			m.editor.active, m.eraser.list = ruleSetOf(t, 0, ""), NewErasureList([][]byte{[]byte("secret")}, nil)
+			r := &reconciliation{scan: 1}
+			m.reconciler.current, m.log.read = r, at(compared)
+			m.reconciler.onRegistersCompared(RegistersCompared{Scan: 1, Found: []Disagreement{{Key: key}}, Done: true})
+			m.eraser.list.add(Tombstone{Hash: m.eraser.list.hash(key), Seq: c.erasure, LogTime: 5000, Request: Place{Life: 1, Number: 1}})
+			r.f, m.log.read = &flight{at: at(marker)}, at(read)
+			m.reconciler.startUser(r, &r.found[0])
+			if got := m.cache.entries[key] != nil; got != c.wantTick {
+				t.Errorf("erasure at %d: got a tick: %t, want %t", c.erasure, got, c.wantTick)
+			}
+		})
+	}
+}

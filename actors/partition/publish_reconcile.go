@@ -37,11 +37,12 @@ type reconciliation struct {
 	ids         []uint64 // requests that it answers
 	scan        int      // ID of its CompareRegisters
 	found       []Disagreement
-	firstMarker uint64  // lowest marker number that it may use; 0 until the comparison is complete
-	f           *flight // its marker
-	left        int     // users in progress
-	repaired    int     // records repaired
-	sawLoss     bool    // a record that lost data has raised an alarm
+	comparedAt  membership.Position // how far the log was read when the comparison ended
+	firstMarker uint64              // lowest marker number that it may use; 0 until the comparison is complete
+	f           *flight             // its marker
+	left        int                 // users in progress
+	repaired    int                 // records repaired
+	sawLoss     bool                // a record that lost data has raised an alarm
 }
 
 // reconcilePhase is an entry's stage in a reconciliation.
@@ -136,6 +137,7 @@ func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 			r.found = append(r.found, Disagreement{Key: e.key})
 		}
 	}
+	r.comparedAt = membership.Position{At: rc.m.log.read.logTime, Seq: rc.m.log.read.seq}
 	r.firstMarker = rc.m.eraser.markers + 1
 }
 
@@ -144,14 +146,25 @@ func (r *reconciliation) needsMarker() bool {
 	return r != nil && r.firstMarker > 0 && r.f == nil && len(r.found) > 0
 }
 
-// startUser steps a user up to the marker, after which proceed captures their memberships. A user being
-// erased is skipped: their input is held, and their records will be deleted.
-func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
-	if e := rc.m.cache.entries[d.Key]; e != nil && e.erasure != nil {
-		return
+// skipsErased reports whether an erasure keeps the reconciliation from stepping a key (rule 25).
+func (rc *reconciler) skipsErased(r *reconciliation, key membership.UserKey) bool {
+	e, list, read := rc.m.cache.entries[key], rc.m.eraser.list, rc.m.log.read.seq
+	if e != nil && e.erasure != nil {
+		return true // its input is held, and its records will be deleted
 	}
-	if t, erased := rc.m.eraser.list.Find(d.Key, rc.m.log.read.seq); erased && !t.Open && rc.m.cache.entries[d.Key] == nil && rc.m.scanner.saved.lacks(d.Key) {
-		return // a tick would give the erased key a snapshot
+	// An erasure after the comparison deletes all that was compared. If the tick preceded that erasure, the
+	// tombstone would not apply to it, and it would load a snapshot that a crash brought back (rule 11g).
+	if _, erased := list.ErasedSince(key, r.comparedAt, read); erased {
+		return true
+	}
+	t, erased := list.Find(key, read)
+	return erased && !t.Open && e == nil && rc.m.scanner.saved.lacks(key) // a tick would give it a snapshot
+}
+
+// startUser steps a user up to the marker, after which proceed captures their memberships.
+func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
+	if rc.skipsErased(r, d.Key) {
+		return
 	}
 	rc.m.cache.deliver(d.Key, rules.Input{Kind: rules.TickInput, At: r.f.at.logTime, Seq: r.f.at.seq}, r.f)
 	e := rc.m.cache.entries[d.Key]

@@ -23,14 +23,34 @@ type overdue struct {
 	since int64 // the ingestion time at which the latest was added; 0 without any
 }
 
-// giveUp makes an awaited link overdue. It replaces the earlier links to the same id, which responds in order.
+// giveUp makes an awaited link overdue. Other links to the same id stay overdue, because the order of waiting is not
+// that of the responses: a partial history makes a key wait for an old link again, after it has sent a newer one.
 func (st *step) giveUp(ref linkRef, at int64) {
 	if ref.key == "" { // an import's next message
 		return
 	}
-	sameID := func(other linkRef) bool { return other.key == ref.key }
-	others := slices.DeleteFunc(slices.Clone(st.s.links().overdue.refs), sameID)
-	st.s.setOverdue(withRef(others, ref), at)
+	refs := st.s.links().overdue.refs
+	if !st.s.set.Level().KeepsOverdueLinks() {
+		sameID := func(other linkRef) bool { return other.key == ref.key }
+		refs = slices.DeleteFunc(slices.Clone(refs), sameID)
+	}
+	st.s.setOverdue(st.s.withOverdue(refs, ref), at)
+}
+
+// withOverdue adds a link to a set of overdue links. A full set drops the oldest link that has a successor to the
+// same id, so that many links to one id do not displace the only link to another.
+func (s *Session) withOverdue(refs []linkRef, ref linkRef) []linkRef {
+	overflows := len(refs) == linksMax && !slices.Contains(refs, ref)
+	if !overflows || !s.set.Level().KeepsOverdueLinks() {
+		return withRef(refs, ref)
+	}
+	for i, old := range refs {
+		sameID := func(other linkRef) bool { return other.key == old.key }
+		if sameID(ref) || slices.ContainsFunc(refs[i+1:], sameID) {
+			return withRef(slices.Concat(refs[:i], refs[i+1:]), ref)
+		}
+	}
+	return withRef(refs, ref)
 }
 
 // trackOverdue updates the overdue links by a history or response. It must precede the forwarding of that history.
@@ -41,7 +61,7 @@ func (st *step) trackOverdue(t *rules.Transfer) {
 	from, o := linkRef{t.From, t.Link.At}, st.s.links().overdue
 	switch i := slices.Index(o.refs, from); {
 	case t.Overdue:
-		st.s.setOverdue(withRef(o.refs, from), st.in.At)
+		st.s.setOverdue(st.s.withOverdue(o.refs, from), st.in.At)
 	case i >= 0 && !isPartialHistory(t):
 		st.s.setOverdue(slices.Delete(slices.Clone(o.refs), i, i+1), o.since)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -57,6 +58,28 @@ func TestMergeIsOverdueUntilItsLastResponse(t *testing.T) {
 	p.demandOverdue("after both responses", "u", false)
 }
 
+// TestResponseToOldLinkLeavesNewerOneOverdue merges a into u twice. The partial history of the first link arrives
+// after the second link was sent, so u awaits the two in the opposite order of their responses.
+func TestResponseToOldLinkLeavesNewerOneOverdue(t *testing.T) {
+	t.Parallel()
+	for at, wantOverdue := range map[level.Level]bool{level.Previous: false, level.Newest: true} {
+		p := newUserSet(t, compileAtLevel(t, at, 1, couponYAML))
+		guestLink := p.event("a", `{"type":"identify","userId":"a","anonymousId":"g","traits":{"plan":"free"}}`)
+		partial := p.give(p.event("u", signUp))
+		response := p.give(p.give(guestLink))
+		p.timeOut("u")
+
+		p.event("a", guestOrder)
+		secondLink := p.signIn("u", "a")
+		p.give(partial)
+		p.timeOut("u")
+		p.give(response)
+		p.demandOverdue(fmt.Sprintf("after the first link's response at level %d", at), "u", wantOverdue)
+		demandTransitions(t, p.settle(secondLink), "u exited coupon by merge")
+		p.demandOverdue(fmt.Sprintf("after both responses at level %d", at), "u", false)
+	}
+}
+
 func TestManyLinksDisplaceNoOverdueMerge(t *testing.T) {
 	t.Parallel()
 	for name, pause := range map[string]int64{"in one wait": -999, "in many waits": mergeTimeoutMillis} {
@@ -69,10 +92,12 @@ func TestManyLinksDisplaceNoOverdueMerge(t *testing.T) {
 				p.late += pause
 				repeated = append(repeated, p.signIn("u", "b"))
 			}
+			repeated = append(repeated, p.signIn("u", "c"))
+			p.timeOut("u")
 			for _, call := range repeated {
 				p.settle(call)
 			}
-			p.demandOverdue("after the other id's responses", "u", true)
+			p.demandOverdue("after the other ids' responses", "u", true)
 			p.settle(first)
 			p.demandOverdue("after all responses", "u", false)
 		})

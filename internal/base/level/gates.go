@@ -49,6 +49,9 @@ func (l Level) SparesWaitsForHours() bool { return l >= 24 }
 // links before those events, instead of an empty history.
 func (l Level) SkipsEmptyParts() bool { return l >= 24 }
 
+// KeepsOverdueLinks reports whether a link that times out leaves the other overdue links to the same id in place.
+func (l Level) KeepsOverdueLinks() bool { return l >= 24 }
+
 // HasDatedRollouts reports whether a rollout with a schedule has its flag before a key's first event.
 func (l Level) HasDatedRollouts() bool { return l >= 24 }
 
@@ -101,6 +104,7 @@ func (l Level) Pending() []string {
 	add(l.KeepsPageZones(), "A page's timezone counts while a server's is null or empty. A zone that was erased returns with the user's next identify call.")
 	add(l.SparesWaitsForHours(), "An entry that only awaits enter_during fires its triggers, also if a first sync moves the user into those hours.")
 	add(l.SkipsEmptyParts(), "In a chain of sign-ins, an enrollment no longer causes a merge into a user who gets none of the history.")
+	add(l.KeepsOverdueLinks(), "If several merges of one id time out, a trigger waits for each of them.")
 	add(l.HasDatedRollouts(), "While its schedule runs, a rollout's flag is on before a visitor's first event.")
 	add(l.HasListSum(), "Formulas can add the numbers of a list with sum().")
 	add(l.HasSourceOptions(), "A stored sync can keep a list's newest rows, and read local times and quoted lists.")

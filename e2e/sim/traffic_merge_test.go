@@ -89,3 +89,11 @@ func TestEditOvertakesSignIn(t *testing.T) {
 		}
 	}
 }
+
+// TestUserStaysFlaggedForRepeatedLink pins a seed in which a user times out on two links to a renamed id. The id
+// responds first to the link that the user awaited last.
+func TestUserStaysFlaggedForRepeatedLink(t *testing.T) {
+	if r := guarded(Config{Seed: 884, SignIns: true}); r.Red() {
+		t.Errorf("%v\n%s", r.Err, lines(r.Differences))
+	}
+}

@@ -181,6 +181,9 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	if first == nil || first.Public || !slices.Contains(w.erasedAtRest, first.User) || slices.Contains(w.listed, c.Owner) {
 		return "", at
 	}
+	if len(w.erasures[first.User]) == 0 { // a draining or superseded owner refused the request
+		return "", at
+	}
 	if w.resetWithin(c.Owner, min(first.stepped, c.At)+1, max(first.stepped, listedAt)) { // it lost the link or the list
 		return "", at
 	}

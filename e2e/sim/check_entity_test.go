@@ -38,9 +38,11 @@ func TestEntities(t *testing.T) {
 // TestEntitiesInRareRuns has a reused order id after its expiry (58), and the removal of created_by while a copy is in
 // transit (94, 126) or before a backfill (135). In 94 the entity notifies its owner, and is then erased. In 126 the
 // notice arrives after a further sign-in, which then decides whose the entity is.
+//
+// In 100 a superseded owner refuses an erasure at rest, and in 398 a draining one does.
 func TestEntitiesInRareRuns(t *testing.T) {
 	t.Parallel()
-	for _, seed := range []uint64{58, 94, 126, 135} {
+	for _, seed := range []uint64{58, 94, 100, 126, 135, 398} {
 		if r := guarded(Config{Seed: seed, SignIns: true, Entities: true}); r.Red() {
 			t.Errorf("seed %d: %v\n%s", seed, r.Err, lines(r.Differences))
 		}

@@ -138,8 +138,10 @@ func (w *world) eraseAtRest() error {
 // checkClaims finds the entities that have outlived the erasure of an owner. The claims are those of the copies
 // that were not erased.
 //
-// The engine leaves two cases to the daily pass of package bus, which the simulation lacks: the user's list has
-// expired, no sooner than the entity could, or the entity has expired and has another owner now.
+// The engine leaves three cases to the daily pass of package bus, which the simulation lacks (rule 29):
+//   - The user's list has expired, no sooner than the entity could.
+//   - The entity has expired, and has another owner now.
+//   - The user was erased before the entity could ask them to list it.
 func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 	for i, c := range claims {
 		if !c.First {
@@ -150,7 +152,8 @@ func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 			continue
 		}
 		reclaimed := slices.ContainsFunc(claims[i+1:], func(later audit.Claim) bool { return later.Entity == c.Entity && later.First })
-		if reclaimed || w.resetWithin(user, c.At+int64(forgetAnonymousMin), erasure.At) {
+		listExpired := w.resetWithin(user, c.At+int64(forgetAnonymousMin), erasure.At)
+		if reclaimed || listExpired || user == c.Owner && w.notifiedAfter(&c, erasure) {
 			w.faults["entity left to the daily pass"]++
 			continue
 		}
@@ -158,6 +161,40 @@ func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 			"claimed by message %d of %q, and %q was erased at %s", c.Seq, c.Owner, user, erasure)})
 	}
 	return out
+}
+
+// notifiedAfter reports whether an entity asked the sender of a claim to list it, and the request first reached the
+// sender's log after a position.
+func (w *world) notifiedAfter(c *audit.Claim, at membership.Position) bool {
+	for m, t := range w.transfersTo(c.Owner, rules.OwnedTransfer) {
+		if t.From == "" && t.Owned[0].Key == c.Entity && t.Link.At == c.EventTime {
+			return m.Seq > at.Seq
+		}
+	}
+	return false
+}
+
+// transfersTo yields the transfers of one kind that a log has ever held for a key, with their messages.
+func (w *world) transfersTo(key membership.UserKey, kind rules.TransferKind) iter.Seq2[*partition.Message, *rules.Transfer] {
+	plain, _ := rules.Compile(0, nil) // cannot fail: no definitions
+	return func(yield func(*partition.Message, *rules.Transfer) bool) {
+		for _, m := range w.allMessages(partitionOf(string(key))) {
+			stored := transferOf(&m)
+			if stored == nil {
+				continue
+			}
+			if head := headOf(stored.Payload); head.To != key || head.Kind != kind {
+				continue
+			}
+			t, err := plain.DecodeTransfer(stored.Payload)
+			if err != nil {
+				panic(fmt.Sprintf("sim: %v", err))
+			}
+			if !yield(&m, t) {
+				return
+			}
+		}
+	}
 }
 
 // resetWithin reports whether a key was found without a state between two instants, inclusive.

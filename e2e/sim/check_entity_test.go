@@ -40,9 +40,11 @@ func TestEntities(t *testing.T) {
 // notice arrives after a further sign-in, which then decides whose the entity is.
 //
 // In 100 a superseded owner refuses an erasure at rest, and in 398 a draining one does.
+//
+// In 236 created_by is removed while a copy is in transit, and its sender is erased before the entity's notice arrives.
 func TestEntitiesInRareRuns(t *testing.T) {
 	t.Parallel()
-	for _, seed := range []uint64{58, 94, 100, 126, 135, 398} {
+	for _, seed := range []uint64{58, 94, 100, 126, 135, 236, 398} {
 		if r := guarded(Config{Seed: seed, SignIns: true, Entities: true}); r.Red() {
 			t.Errorf("seed %d: %v\n%s", seed, r.Err, lines(r.Differences))
 		}

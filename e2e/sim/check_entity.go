@@ -209,12 +209,7 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 		return c.Owner, w.erasures[c.Owner][i].Before
 	}
 	listedAt := max(c.At, w.notified[ownerNotice{c.Owner, c.Entity, c.EventTime}])
-	var first *steppedLink
-	for i, l := range w.linked[c.Owner] {
-		if l.At >= c.EventTime && (first == nil || l.takesListBefore(first, listedAt)) {
-			first = &w.linked[c.Owner][i]
-		}
-	}
+	first := w.linkTaking(c.Owner, c.EventTime, listedAt)
 	if first == nil || first.Public || !slices.Contains(w.erasedAtRest, first.User) || slices.Contains(w.listed, c.Owner) {
 		return "", at
 	}
@@ -229,7 +224,59 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	}) { // the list's entry may have expired, and a later write decides whose the entity is
 		return "", at
 	}
+	for _, earlier := range w.renewedBy(c) {
+		if l := w.linkTaking(c.Owner, earlier.Link.At, earlier.Ingested); l == nil || l.User != first.User {
+			w.faults["entity's user decided by an earlier write"]++
+			return "", at
+		}
+	}
 	return first.User, w.erasures[first.User][0].Before
+}
+
+// linkTaking returns the link that takes an entry of a key's list, or nil. The key listed the entity at listedAt, and
+// the entry's first write has the given event time.
+func (w *world) linkTaking(key membership.UserKey, eventTime, listedAt int64) (first *steppedLink) {
+	for i, l := range w.linked[key] {
+		if l.At >= eventTime && (first == nil || l.takesListBefore(first, listedAt)) {
+			first = &w.linked[key][i]
+		}
+	}
+	return first
+}
+
+// renewedBy returns the sender's earlier copies whose entry in the sender's list a claim may only have renewed. The
+// first write of an entry decides whose the entity is, even if the entity has expired since (entity.expiry).
+func (w *world) renewedBy(c *audit.Claim) (copies []*rules.Transfer) {
+	var until int64 // the entry has expired by then
+	for m, t := range w.transfersTo(c.Entity, rules.CopyTransfer) {
+		seq := transferOf(m).Position.Seq // in the sender's log
+		listed := t.Sender.Key() == c.Owner && slices.Contains(t.Counted, session.WriterHash(c.Owner))
+		if !listed || seq >= c.Seq || w.resetWithin(c.Owner, t.Ingested+1, c.At) {
+			continue
+		}
+		if t.Ingested >= until {
+			copies = nil
+		}
+		copies = append(copies, t)
+		set := w.rulesAt(logPlace{partitionOf(string(c.Owner)), seq})
+		until = max(until, t.Ingested+int64(max(idleRetention, set.ForgetAnonymous(), set.LongestWindow(c.Entity))))
+	}
+	if c.At >= until {
+		return nil
+	}
+	return copies
+}
+
+// rulesAt returns the rule set that is active at a message.
+func (w *world) rulesAt(place logPlace) *rules.RuleSet {
+	var active uint64
+	for _, m := range w.allMessages(place.p) {
+		if m.Kind == partition.RulesMessage && m.Seq < place.seq {
+			revision, _ := partition.DecodeRules(m.Payload) // an invalid one activates nothing
+			active = max(active, revision)
+		}
+	}
+	return w.ruleSet(active, w.evaluation)
 }
 
 // ownerNotice identifies an entity's request that its owner list it.

@@ -42,9 +42,12 @@ func TestEntities(t *testing.T) {
 // In 100 a superseded owner refuses an erasure at rest, and in 398 a draining one does.
 //
 // In 236 created_by is removed while a copy is in transit, and its sender is erased before the entity's notice arrives.
+//
+// In 148 a key claims an expired order again while it still lists the order. The key's first write and its claim are
+// merged into different users, and only the claim's user is erased.
 func TestEntitiesInRareRuns(t *testing.T) {
 	t.Parallel()
-	for _, seed := range []uint64{58, 94, 100, 126, 135, 236, 398} {
+	for _, seed := range []uint64{58, 94, 100, 126, 135, 148, 236, 398} {
 		if r := guarded(Config{Seed: seed, SignIns: true, Entities: true}); r.Red() {
 			t.Errorf("seed %d: %v\n%s", seed, r.Err, lines(r.Differences))
 		}

@@ -24,6 +24,8 @@ type Replay struct {
 	context   []replayTarget
 	decisions []replayTarget // held conditions, by decision
 	sessions  replayTarget   // the span whose sessions a new sequence needs
+	// served has the spans from which each scope's new conditions take any state.
+	served map[scopedSpan]bool
 	// window is the age beyond which no new condition counts an event, except in the open session if
 	// readsOpenSession is set. It is at most Spans[0].
 	window           audience.Millis
@@ -45,6 +47,12 @@ type replayTarget struct {
 	at   int // index in the new rule set
 }
 
+// scopedSpan is a scope of the new rule set, with an index in Spans.
+type scopedSpan struct {
+	scope string
+	span  int
+}
+
 // NewReplay returns the plan for a change of rule set, or nil if nothing needs a backfill.
 func NewReplay(from, to *RuleSet) *Replay {
 	w := planReplay(from, to)
@@ -57,6 +65,7 @@ func NewReplay(from, to *RuleSet) *Replay {
 	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
 	slices.Reverse(r.Spans)
 	r.assignTargets(w)
+	r.assignScopes(w)
 	r.planHints(w)
 	return r
 }
@@ -227,6 +236,24 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 			r.conds[at] = replayTarget{span, int(to)}
 		}
 	}
+}
+
+// assignScopes finds the spans that each scope needs. All scopes take their sessions from the same span.
+func (r *Replay) assignScopes(w *replayPlanner) {
+	r.served = make(map[scopedSpan]bool)
+	for c, length := range w.conds {
+		cond := &r.to.conds[c]
+		scope := r.to.scopeName(cond.scope)
+		r.served[scopedSpan{scope: scope, span: slices.Index(r.Spans, length)}] = true
+		if cond.spans.session > 0 {
+			r.served[scopedSpan{scope: scope, span: r.sessions.span}] = true
+		}
+	}
+}
+
+// Serves reports whether a new condition of a key's scope takes any state from a span.
+func (r *Replay) Serves(span int, key membership.UserKey) bool {
+	return r.served[scopedSpan{scope: r.to.ScopeOf(key), span: span}]
 }
 
 // dependsOnTraits reports whether a user's traits can affect a backfilled condition. A held condition can read

@@ -289,13 +289,17 @@ func (r *Replay) finish(k *backfillKey) *rules.Backfill {
 	states, links := make([]*rules.State, len(sessions)), make([][]rules.Link, len(sessions))
 	var claimants []uint64
 	for i, s := range sessions {
-		if s != nil {
-			if o := s.owning(); len(o.owners) > 0 && !o.trusted {
-				claimants = append(claimants, o.owners[0])
-			}
-			_, _ = s.Step(r.ev, rules.Input{Kind: rules.TickInput, At: r.at, Seq: r.seq - 1}) // a panic leaves the state unchanged
-			states[i], links[i] = &s.state, s.links().known
+		if s == nil {
+			continue
 		}
+		if o := s.owning(); len(o.owners) > 0 && !o.trusted {
+			if r.skipsClaimedSpan(i, s) {
+				continue
+			}
+			claimants = append(claimants, o.owners[0])
+		}
+		_, _ = s.Step(r.ev, rules.Input{Kind: rules.TickInput, At: r.at, Seq: r.seq - 1}) // a panic leaves the state unchanged
+		states[i], links[i] = &s.state, s.links().known
 	}
 	k.sessions = nil
 	b := r.plan.NewBackfill(states, links, k.rank)
@@ -303,4 +307,11 @@ func (r *Replay) finish(k *backfillKey) *rules.Backfill {
 		b.Claimants = claimants
 	}
 	return b
+}
+
+// skipsClaimedSpan reports whether an entity's backfill omits a span in which a page has claimed the entity. For example,
+// a change backfills orders over a week and users over an hour. That hour misses Ann's claim of an order, and accepts
+// Eve's. No condition of orders reads the hour, so Eve's claim must not void the week: see [Session.hasOtherOwner].
+func (r *Replay) skipsClaimedSpan(span int, s *Session) bool {
+	return s.set.Level().IgnoresOtherScopesSpans() && declaresOwner(s.Entity()) && !r.plan.Serves(span, s.key)
 }

@@ -449,6 +449,39 @@ func TestBackfillTellsTheOwnerOfAnOldOrder(t *testing.T) {
 	}
 }
 
+// In these cases, a span of an hour misses Ann's claim, and so takes Eve for the owner.
+func TestOnlyAnOrdersOwnSpansCanVoidItsBackfill(t *testing.T) {
+	t.Parallel()
+	const (
+		seen     = "- {audience: seen, scope: order, when: {event: Order Seen, within: 7d}}\n"
+		lastHour = "when: {event: Order Placed, within: 1d}, backfill: {replay: 1h}}"
+	)
+	entered := []string{"order:1 entered seen ann/"}
+	for _, tt := range []struct {
+		name, added string
+		level       level.Level
+		want        []string
+	}{
+		{"a span of users", "- {audience: recent, " + lastHour, 24, entered},
+		{"a span of accounts", "- {audience: recent, scope: account, " + lastHour, 24, entered},
+		{"a span of orders", "- {audience: recent, scope: order, " + lastHour, 24, nil},
+		{"a span of users at level 23", "- {audience: recent, " + lastHour, 23, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			r := newDeclaredRun(t)
+			r.rs = r.compileAt(tt.level, 1, declaredRules())
+			r.send(`"userId":"ann"`, ofOrder("Placed", 1))
+			r.send(`"userId":"ann"`, fromPage, ofOrder("Seen", 1))
+			r.pass(1)
+			r.send(`"userId":"eve"`, fromPage, ofOrder("Placed", 1))
+			r.want("order:1 entered placed ann/")
+			r.change("order:1", declaredRules()+seen+tt.added)
+			r.want(tt.want...)
+		})
+	}
+}
+
 func TestMergeRespectsTheUsersLimits(t *testing.T) {
 	t.Parallel()
 	const offer = "- {audience: offer, when: {event: Ask, since: Done, within: 30d}"
@@ -517,10 +550,25 @@ func TestEntitiesAreBackfilledFromCopies(t *testing.T) {
 	r.want("account:acme entered two")
 }
 
+// compileAt is compileYAML at a level.
+func (r *entityRun) compileAt(at level.Level, revision uint64, text string) *rules.RuleSet {
+	r.Helper()
+	newest := compileYAML(r, revision, text)
+	if at == newest.Level() {
+		return newest
+	}
+	defs := slices.Concat(newest.Declarations(), newest.Attributes(), newest.Definitions())
+	rs, err := rules.CompileAt(rules.EvaluationVersion, at, revision, defs)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return rs.WithForgetAnonymous(newest.ForgetAnonymous())
+}
+
 // change activates the next revision with a backfill from the log, and keeps only one key.
 func (r *entityRun) change(key membership.UserKey, text string) {
 	r.Helper()
-	in := rules.Input{Kind: rules.RulesInput, Rules: compileYAML(r, r.rs.Revision()+1, text)}
+	in := rules.Input{Kind: rules.RulesInput, Rules: r.compileAt(r.rs.Level(), r.rs.Revision()+1, text)}
 	if plan := rules.NewReplay(r.rs, in.Rules); plan != nil {
 		replay := session.NewReplay(plan, rules.Reach{Until: r.at}, r.cfg)
 		for _, m := range r.log {

@@ -57,3 +57,12 @@ func TestLoadSkipsAUserWhoWasSavedDuringItsScan(t *testing.T) {
 	}
 	checkCovered(t, "fault", r.Faults, []string{"user saved during a load's scan"})
 }
+
+// In this seed, a change backfills another scope's condition over a span so short that it takes a stranger for an
+// order's owner. The order must still get the backfill of its own conditions.
+func TestShortSpanOfAnotherScopeSparesAnOrdersBackfill(t *testing.T) {
+	t.Parallel()
+	if r := guarded(Config{Seed: 12, SignIns: true, Entities: true, Models: true}); r.Red() {
+		t.Fatalf("%v\n%s", r.Err, lines(r.Differences))
+	}
+}

@@ -77,6 +77,10 @@ func (l Level) ReplaysCaps() bool { return l >= 24 }
 // EndsLapsedWaits reports whether a user's own message drops the cause of a wait whose outlook time has made false.
 func (l Level) EndsLapsedWaits() bool { return l >= 24 }
 
+// IgnoresOtherScopesSpans reports whether an entity takes its backfill despite a stranger's claim in a span that only
+// other scopes read.
+func (l Level) IgnoresOtherScopesSpans() bool { return l >= 24 }
+
 // AwaitsCorrections reports whether finalizing an installation at this level can make stored users enter or exit.
 func (l Level) AwaitsCorrections() bool {
 	return !l.HasCurrentZones() || !l.ReadsConstantAttributes()
@@ -114,5 +118,7 @@ func (l Level) Pending() []string {
 	add(l.ForwardsHeldStarts(), "A backfill no longer starts a held condition late for ids that were merged in a cycle. Earlier backfills do not change.")
 	add(l.ReplaysCaps(), "A new held condition over a capped audience no longer counts the time for which a user waited for a slot.")
 	add(l.EndsLapsedWaits(), "An entry fires its triggers if a passing date ended the wait that an edit or import began, and the user's own message began another.")
+	add(l.IgnoresOtherScopesSpans(), "An entity with created_by no longer misses its backfill because the same change has another span for users or other entities. "+
+		"Earlier backfills do not change.")
 	return changes
 }

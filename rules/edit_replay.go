@@ -85,7 +85,7 @@ type replayPlanner struct {
 	from, to  *RuleSet
 	conds     map[condIndex]audience.Millis // in to
 	audiences []membership.AudienceKey
-	hasHeld   bool // among conds
+	hasHeld   bool // conds includes a held condition
 }
 
 func planReplay(from, to *RuleSet) *replayPlanner {
@@ -199,8 +199,8 @@ func (w *replayPlanner) definition(key membership.AudienceKey) (audience.Version
 	return w.to.definition(key)
 }
 
-// capsOf returns the caps that the replay needs for some audiences. Only a held condition remembers a membership: if
-// it reads an audience whose entry waited a day for a slot, it must start a day later.
+// capsOf returns the caps that the replay needs for some audiences. Only a held condition remembers a membership. If
+// an entry waited a day for a slot, a held condition over that audience starts a day later.
 func (w *replayPlanner) capsOf(audiences []membership.AudienceKey) (caps []membership.AudienceKey) {
 	if !w.hasHeld || !w.to.level.ReplaysCaps() {
 		return nil

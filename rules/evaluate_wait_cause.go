@@ -73,13 +73,18 @@ func (e *Evaluator) SetWaitCause(cause WaitCause) {
 }
 
 // MarkOwnMessage says that the next evaluation is for the user's own, current message. If that message
-// makes a condition true, the entry is not attributed to an earlier edit or import.
+// makes a condition true, the entry is not attributed to an earlier edit or import. Call it before the message is applied.
 func (e *Evaluator) MarkOwnMessage() {
 	e.waits.direct = true
 	e.noteInterrupted()
-	// Time can make an outlook false without a deadline. For example, a date passes while a time condition is false.
+	e.EndLapsedWaits()
+}
+
+// EndLapsedWaits drops the cause of each wait that time has ended without an evaluation. For example, a trait's date
+// that leaves its window is no deadline while a time condition is false anyway. Call it before a merge is applied.
+func (e *Evaluator) EndLapsedWaits() {
 	if e.set.level.EndsLapsedWaits() {
-		e.endLapsedWaits()
+		e.dropEndedWaits()
 	}
 }
 
@@ -147,8 +152,8 @@ func (w *waitTracker) entryCause(rec membershipState) WaitCause {
 	return OwnWait
 }
 
-// endLapsedWaits drops the cause of each wait whose outlook is false.
-func (e *Evaluator) endLapsedWaits() {
+// dropEndedWaits drops the cause of each wait whose outlook is false.
+func (e *Evaluator) dropEndedWaits() {
 	clear(e.waits.outlooks)
 	for i := len(e.state.members) - 1; i >= 0; i-- { // a record may be deleted
 		if rec := e.state.members[i]; rec.waitCause != OwnWait && e.entryOutlook(rec.decision) == outlookFalse {
@@ -161,7 +166,7 @@ func (e *Evaluator) endLapsedWaits() {
 // input's cause for each audience that it brought closer to an entry.
 func (e *Evaluator) trackWaits() {
 	w := &e.waits
-	e.endLapsedWaits()
+	e.dropEndedWaits()
 	if w.cause != OwnWait {
 		known := len(w.before)
 		w.before = e.appendWaiting(w.before)

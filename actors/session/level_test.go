@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // On 2027-01-01, level 23 moves Vancouver from UTC-8 to UTC-7, and Casablanca from UTC+1 to UTC.
@@ -249,6 +250,30 @@ func TestOwnMessageAfterALapsedWaitFiresATrigger(t *testing.T) {
 		if got := newEditScript(t, c.level, first, added).runIn2027(c.timeline); got != c.want {
 			t.Errorf("level %d, %s:\n got %s\nwant %s", c.level, c.timeline, got, c.want)
 		}
+	}
+}
+
+// As above, but the message at 06:00 is a guest's sign-in, and the lapsed wait is the guest's.
+func TestSignInTakesNoCauseFromALapsedWait(t *testing.T) {
+	t.Parallel()
+	const (
+		hour  = 60 * 60 * 1000
+		first = "audience: other\nwhen: {trait: x, eq: 1}"
+		added = "\n---\naudience: a\nwhen: {all: [{trait: seen, within_last: 4h}, {time: {hour: {gte: 9}}}]}"
+	)
+	seen := func(hours int64) string {
+		return fmt.Sprintf(`"traits":{"seen":%q}}`, membership.FormatTime(start+hours*hour))
+	}
+	for at, want := range map[level.Level]string{level.Previous: "u entered a by rule_changed", level.Newest: "u entered a by window"} {
+		p := newUserSet(t, compileAtLevel(t, at, 1, first))
+		p.late = hour
+		p.event("v", `{"type":"identify","anonymousId":"v",`+seen(1))
+		p.rs = compileAtLevel(t, at, 2, first+added)
+		p.step("v", rules.Input{Kind: rules.RulesInput, Rules: p.rs})
+		p.late = 6 * hour
+		demandTransitions(t, p.settle(p.event("u", `{"type":"identify","userId":"u","anonymousId":"v",`+seen(6))))
+		p.late = 9 * hour
+		demandTransitions(t, p.settle(p.step("u", rules.Input{Kind: rules.TickInput})), want)
 	}
 }
 

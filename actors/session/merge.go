@@ -308,6 +308,7 @@ func (st *step) sendHistory(history *rules.State, l rules.Link, outgoing route, 
 
 // applyTransfer applies a transfer of an identity merge. merge_transfer.go says what each one means.
 func (st *step) applyTransfer(t *rules.Transfer) {
+	st.ev.EndLapsedWaits()
 	from := linkRef{t.From, t.Link.At}
 	switch {
 	case isSelfLink(t):

@@ -74,7 +74,8 @@ func (l Level) ForwardsHeldStarts() bool { return l >= 24 }
 // ReplaysCaps reports whether the backfill of a held condition always applies the caps of the audiences that it reads.
 func (l Level) ReplaysCaps() bool { return l >= 24 }
 
-// EndsLapsedWaits reports whether a user's own message drops the cause of a wait whose outlook time has made false.
+// EndsLapsedWaits reports whether a user's own message or a merge drops a wait's cause if time alone has made its
+// outlook false.
 func (l Level) EndsLapsedWaits() bool { return l >= 24 }
 
 // IgnoresOtherScopesSpans reports whether an entity takes its backfill despite a stranger's claim in a span that only
@@ -116,8 +117,8 @@ func (l Level) Pending() []string {
 	add(l.AnnouncesOncePerAddress(), "A campaign whose audience has announce sends once to each e-mail address or phone number, not counting the messages sent so far. "+
 		"For personal content, such as a family's coupons, use an audience that follows the announced one.")
 	add(l.ForwardsHeldStarts(), "A backfill no longer starts a held condition late for ids that were merged in a cycle. Earlier backfills do not change.")
-	add(l.ReplaysCaps(), "A new held condition over a capped audience no longer counts the time for which a user waited for a slot.")
-	add(l.EndsLapsedWaits(), "An entry fires its triggers if a passing date ended the wait that an edit or import began, and the user's own message began another.")
+	add(l.ReplaysCaps(), "The backfill of a held condition applies the caps of the audiences that it reads, also in a small edit.")
+	add(l.EndsLapsedWaits(), "If a date left its window during a wait that an edit or import began, and the user then renewed it, the entry fires its triggers.")
 	add(l.IgnoresOtherScopesSpans(), "An entity with created_by no longer misses its backfill because the same change has another span for users or other entities. "+
 		"Earlier backfills do not change.")
 	return changes

@@ -23,8 +23,8 @@ type overdue struct {
 	since int64 // the ingestion time at which the latest was added; 0 without any
 }
 
-// giveUp makes an awaited link overdue. Other links to the same id stay overdue, because the order of waiting is not
-// that of the responses: a partial history makes a key wait for an old link again, after it has sent a newer one.
+// giveUp makes an awaited link overdue. From level 24, other links to the same id stay overdue, because the order of
+// waiting is not that of the responses: a partial history makes a key wait for an old link again, after a newer one.
 func (st *step) giveUp(ref linkRef, at int64) {
 	if ref.key == "" { // an import's next message
 		return

@@ -153,7 +153,8 @@ func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 		}
 		reclaimed := slices.ContainsFunc(claims[i+1:], func(later audit.Claim) bool { return later.Entity == c.Entity && later.First })
 		listExpired := w.resetWithin(user, c.At+int64(forgetAnonymousMin), erasure.At)
-		if reclaimed || listExpired || user == c.Owner && w.notifiedAfter(&c, erasure) {
+		erasedUnaware := user == c.Owner && w.notifiedAfter(&c, erasure)
+		if reclaimed || listExpired || erasedUnaware {
 			w.faults["entity left to the daily pass"]++
 			continue
 		}

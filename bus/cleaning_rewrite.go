@@ -31,7 +31,7 @@ type rewriter struct {
 func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
 	again := jsclient.Expecting(m.Subject, m.Data, seq)
 	for name, values := range m.Header {
-		if name != nats.ExpectedLastSubjSeqHdr && name != nats.ExpectedLastSeqHdr { // the migration sets the latter
+		if !isWriteCondition(name) {
 			again.Header[name] = values
 		}
 	}
@@ -41,6 +41,12 @@ func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
 		return nil
 	}
 	return r.flush(ctx)
+}
+
+// isWriteCondition reports whether a header decided if its message was stored. On a copy, it could make the server
+// refuse the write, or drop it as a duplicate.
+func isWriteCondition(header string) bool {
+	return header == nats.MsgIdHdr || strings.HasPrefix(header, "Nats-Expected-")
 }
 
 // flush stores the batch. A refusal counts as success: the record was replaced or deleted.

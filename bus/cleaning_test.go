@@ -256,6 +256,30 @@ func TestCleaningKeepsWhatSharesTheBoundarysFile(t *testing.T) {
 	s.crashed().wantNoMember("after a crash")
 }
 
+// The server would drop a copy with the original's message id as a duplicate.
+func TestCleaningCopiesMessageWithID(t *testing.T) {
+	t.Parallel()
+	s := newCleaningSite(t, 1, true)
+	stream, err := s.conn.js.Stream(t.Context(), s.bus.inst.Snapshots().Stream(0))
+	check(t, err)
+	cfg := stream.CachedInfo().Config
+	cfg.Duplicates = time.Hour // so that the test need not be faster than the usual window
+	_, err = s.conn.js.UpdateStream(t.Context(), cfg)
+	check(t, err)
+	foreign := &nats.Msg{Subject: s.bus.snapshotSubject(0, "foreign"), Header: nats.Header{nats.MsgIdHdr: {"1"}, "Origin": {"a tool"}}}
+	original, err := s.conn.js.PublishMsg(t.Context(), foreign)
+	check(t, err)
+
+	c := s.beginCleaning()
+	check(t, c.copyForward(t.Context()))
+	check(t, c.finish(t.Context(), time.Time{}))
+	got, err := stream.GetLastMsgForSubject(t.Context(), foreign.Subject)
+	check(t, err)
+	if got.Sequence <= original.Sequence || got.Header.Get("Origin") != "a tool" {
+		t.Errorf("got message %d with %v, want one after %d with its other header", got.Sequence, got.Header, original.Sequence)
+	}
+}
+
 func TestCleaningPurgesNothingThatIsNeeded(t *testing.T) {
 	t.Parallel()
 	s := newCleaningSite(t, 1, true)

@@ -92,8 +92,8 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 	checkRemovalOfKilledServer(t, c, others)
 }
 
-// makeFirstServerFollow waits until n1 knows another server as the cluster's leader. A leader that is elected only
-// after n1's crash takes minutes to count it as down.
+// makeFirstServerFollow waits until n1 knows another server as the cluster's leader. That saves time: with a leader
+// that is elected only after n1's crash, each removal must observe n1's silence itself.
 func makeFirstServerFollow(t *testing.T, c *servers.Cluster) {
 	t.Helper()
 	testutil.Eventually(t, func() error {

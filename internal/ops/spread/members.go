@@ -1,10 +1,12 @@
 package spread
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -116,11 +118,25 @@ func (m *members) state(server string) ServerState {
 	return NotMember
 }
 
+// timeUnheard sets Active for the followers that the leader has never heard from, as when it was elected after their
+// crash. NATS would take up to four minutes to call them offline. The argument and the result say, by id, since when
+// every report has shown them so.
+func (m *members) timeUnheard(before map[string]time.Time, now time.Time) map[string]time.Time {
+	since := make(map[string]time.Time)
+	for i, f := range m.Followers {
+		if !f.Current && f.Active == 0 {
+			since[f.ID] = cmp.Or(before[f.ID], now)
+			m.Followers[i].Active = now.Sub(since[f.ID])
+		}
+	}
+	return since
+}
+
 // checkKnown returns an error while a server is neither up nor down.
 func (m *members) checkKnown() error {
 	for _, f := range m.Followers {
 		if !replicas.IsUp(&f.PeerInfo) && !replicas.IsDown(&f.PeerInfo) {
-			return fmt.Errorf("%s is behind or silent; if it has crashed, NATS can take four minutes to count it as down", f.Name)
+			return fmt.Errorf("%s is behind or silent", f.Name)
 		}
 	}
 	return nil

@@ -69,3 +69,36 @@ func TestServerStates(t *testing.T) {
 		t.Error("a server that is briefly silent: got no error, want a reason to wait")
 	}
 }
+
+func TestServerThatNewLeaderHasNeverHeardGoesDown(t *testing.T) {
+	t.Parallel()
+	never := &jetstream.PeerInfo{Name: "n4"}
+	lagging := &jetstream.PeerInfo{Name: "n4", Active: time.Millisecond}
+	for name, tt := range map[string]struct {
+		reports []*jetstream.PeerInfo // of n4, every 15 s; nil for a failed one
+		down    bool
+	}{
+		"briefly unheard":     {reports: []*jetstream.PeerInfo{never, never}},
+		"always unheard":      {reports: []*jetstream.PeerInfo{never, never, never}, down: true},
+		"heard in between":    {reports: []*jetstream.PeerInfo{never, lagging, never, never}},
+		"no leader meanwhile": {reports: []*jetstream.PeerInfo{never, nil, never, never}},
+		"always lagging":      {reports: []*jetstream.PeerInfo{lagging, lagging, lagging}},
+	} {
+		var m *members
+		var unheard map[string]time.Time
+		for i, report := range tt.reports {
+			m = &members{}
+			if report != nil {
+				m = fourServers("")
+				m.Followers[2].PeerInfo = *report
+			}
+			unheard = m.timeUnheard(unheard, time.Unix(int64(15*i), 0))
+		}
+		if down, known := m.state("n4") == Down, m.checkKnown() == nil; down != tt.down || known != tt.down {
+			t.Errorf("%s: got down %t and known %t, want %t for both", name, down, known, tt.down)
+		}
+		if got := m.state("n2"); got != Up {
+			t.Errorf("%s: a current server: got state %d, want %d", name, got, Up)
+		}
+	}
+}

@@ -24,6 +24,8 @@ type remover struct {
 	*spreader
 	system *nats.Conn
 	server string
+	// unheard is the last result of [members.timeUnheard].
+	unheard map[string]time.Time
 }
 
 // Remove takes a server out of the cluster, and returns the state in which it found it. conn has the nodes'
@@ -89,6 +91,7 @@ func (r *remover) check(ctx context.Context, conn *bus.Conn) (ServerState, error
 // survey returns the members, and the server's report if it is up.
 func (r *remover) survey(ctx context.Context) (all members, held serverReport, err error) {
 	all, err = readMembers(ctx, r.system)
+	r.unheard = all.timeUnheard(r.unheard, time.Now()) // a failed report has no followers, and so restarts the times
 	if err == nil {
 		err = all.checkKnown()
 	}

@@ -148,10 +148,11 @@ func (r *reconciliation) needsMarker() bool {
 
 // skipsErased reports whether an erasure keeps the reconciliation from stepping a key (rule 25).
 func (rc *reconciler) skipsErased(r *reconciliation, key membership.UserKey) bool {
-	e, list, read := rc.m.cache.entries[key], rc.m.eraser.list, rc.m.log.read.seq
+	e := rc.m.cache.entries[key]
 	if e != nil && e.erasure != nil {
 		return true // its input is held, and its records will be deleted
 	}
+	list, read := rc.m.eraser.list, rc.m.log.read.seq
 	// An erasure after the comparison deletes all that was compared. If the tick preceded that erasure, the
 	// tombstone would not apply to it, and it would load a snapshot that a crash brought back (rule 11g).
 	if _, erased := list.ErasedSince(key, r.comparedAt, read); erased {

@@ -470,7 +470,7 @@ func TestOnlyAnOrdersOwnSpansCanVoidItsBackfill(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			r := newDeclaredRun(t)
-			r.rs = r.compileAt(tt.level, 1, declaredRules())
+			r.rs = compileAtLevel(t, tt.level, 1, declaredRules())
 			r.send(`"userId":"ann"`, ofOrder("Placed", 1))
 			r.send(`"userId":"ann"`, fromPage, ofOrder("Seen", 1))
 			r.pass(1)
@@ -550,25 +550,11 @@ func TestEntitiesAreBackfilledFromCopies(t *testing.T) {
 	r.want("account:acme entered two")
 }
 
-// compileAt is compileYAML at a level.
-func (r *entityRun) compileAt(at level.Level, revision uint64, text string) *rules.RuleSet {
-	r.Helper()
-	newest := compileYAML(r, revision, text)
-	if at == newest.Level() {
-		return newest
-	}
-	defs := slices.Concat(newest.Declarations(), newest.Attributes(), newest.Definitions())
-	rs, err := rules.CompileAt(rules.EvaluationVersion, at, revision, defs)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return rs.WithForgetAnonymous(newest.ForgetAnonymous())
-}
-
 // change activates the next revision with a backfill from the log, and keeps only one key.
 func (r *entityRun) change(key membership.UserKey, text string) {
 	r.Helper()
-	in := rules.Input{Kind: rules.RulesInput, Rules: r.compileAt(r.rs.Level(), r.rs.Revision()+1, text)}
+	next := r.rs.Revision() + 1
+	in := rules.Input{Kind: rules.RulesInput, Rules: compileVersion(r, r.rs.Level(), next, next, text)}
 	if plan := rules.NewReplay(r.rs, in.Rules); plan != nil {
 		replay := session.NewReplay(plan, rules.Reach{Until: r.at}, r.cfg)
 		for _, m := range r.log {

@@ -10,7 +10,6 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -51,21 +50,10 @@ func newEditScript(t *testing.T, at level.Level, first, added string) *script {
 	return sc
 }
 
+// compileAtLevel gives every definition version 1, so that a new level or an added audience edits no other.
 func compileAtLevel(t *testing.T, at level.Level, revision uint64, text string) *rules.RuleSet {
 	t.Helper()
-	defs, err := rules.Parse("rules.yaml", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var versioned []audience.Versioned
-	for _, d := range defs {
-		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
-	}
-	set, err := rules.CompileAt(rules.EvaluationVersion, at, revision, versioned)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return set
+	return compileVersion(t, at, revision, 1, text)
 }
 
 // runIn2027 applies lines whose times count from 2027-01-01, and lists the transitions with their times in UTC.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/base/level"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -135,7 +136,13 @@ func newScript(t *testing.T, ss sections) *script {
 	return sc
 }
 
+// compileYAML compiles at the newest level, with the revision as every definition's version.
 func compileYAML(t testing.TB, revision uint64, text string) *rules.RuleSet {
+	t.Helper()
+	return compileVersion(t, level.Newest, revision, revision, text)
+}
+
+func compileVersion(t testing.TB, at level.Level, revision, version uint64, text string) *rules.RuleSet {
 	t.Helper()
 	defs, err := rules.Parse("rules.yaml", []byte(text))
 	if err != nil {
@@ -143,9 +150,9 @@ func compileYAML(t testing.TB, revision uint64, text string) *rules.RuleSet {
 	}
 	versioned := make([]audience.Versioned, len(defs))
 	for i, d := range defs {
-		versioned[i] = audience.Versioned{Definition: d, Version: revision}
+		versioned[i] = audience.Versioned{Definition: d, Version: version}
 	}
-	rs, err := rules.Compile(revision, versioned)
+	rs, err := rules.CompileAt(rules.EvaluationVersion, at, revision, versioned)
 	if err != nil {
 		t.Fatal(err)
 	}
